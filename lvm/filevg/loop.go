@@ -43,11 +43,24 @@ func attach(pv string, r byteRange) (loopDevice, error) {
 		return loopDevice{}, err
 	}
 	defer backing.Close()
-	f, number, err := attachAny(backing, loopInfo(r))
+	info := loopInfo(r)
+	if takesDirectIO(backing) {
+		info.Flags |= unix.LO_FLAGS_DIRECT_IO
+	}
+	f, number, err := attachAny(backing, info)
 	if err != nil {
 		return loopDevice{}, err
 	}
 	return loopDevice{number, r}, f.Close()
+}
+
+// takesDirectIO says whether volumes may reach pv past the page cache, as they would a SAN: else all that they read and
+// write is copied once more, and fills the node's memory. The file system must have no checksums of data: a guest may
+// change a page while it is written, and btrfs before Linux 6.15 then refuses to read the block. The kernel ignores the
+// flag where the disk has larger blocks than loopBlockSize, and before Linux 5.8.
+func takesDirectIO(pv *os.File) bool {
+	var fs unix.Statfs_t
+	return unix.Fstatfs(int(pv.Fd()), &fs) == nil && (fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.XFS_SUPER_MAGIC)
 }
 
 // Attach makes a loop device over a whole file, which is there until it is closed and
@@ -127,8 +140,8 @@ func configureInSteps(f, backing *os.File, info unix.LoopInfo64) error {
 	return nil
 }
 
-// loopInfo has no flags: no partition scan of what a guest wrote, no direct I/O, and
-// no autoclear, so that the device stays while nobody has it open.
+// loopInfo has no flags: no partition scan of what a guest wrote, and no autoclear, so that the
+// device stays while nobody has it open.
 func loopInfo(r byteRange) unix.LoopInfo64 {
 	return unix.LoopInfo64{Offset: uint64(r.Offset), Sizelimit: uint64(r.Length)}
 }
