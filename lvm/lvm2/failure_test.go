@@ -198,6 +198,15 @@ func TestLocksThatAreNotListed(t *testing.T) {
 	}
 }
 
+// A listing that lvmlockd has given up is short, and says so.
+func TestLocksOfAnUnfinishedListing(t *testing.T) {
+	for _, manager := range []string{lvmfake.LockDLM, lvmfake.LockSanlock} {
+		c := newCluster(manager)
+		c.hostA.SetLooping(true)
+		assert.Equal(t, lvm.Exclusive, c.create(t).Mode, manager)
+	}
+}
+
 func TestOtherFailuresAreNotTriedAgain(t *testing.T) {
 	for _, fault := range []lvmfake.Fault{
 		{Status: 5, Stderr: "  LV locked by other host: vg-one/lv-one-42-0\n"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"one-clvm/internal/lazyregexp"
 	"one-clvm/internal/run"
 	"one-clvm/lvm"
 )
@@ -53,6 +54,11 @@ const lockctl = "lvmlockctl"
 // (4 MiB since 2.03.26), and lvmlockctl ends with status 0.
 const mayBeCut = 256 << 10
 
+// unfinished is how lvmlockctl says, on standard output and with status 0, that lvmlockd has not come to the end of
+// its locks. That happens to short listings, too: it walks its lists while they change, and may go round in one until
+// its room is used up (-28, ENOSPC; seen with 2.03.16 while twelve volumes were made at once).
+var unfinished = lazyregexp.New(`(?m)^result -\d+$`)
+
 // lockTable is the lock that this node holds on each volume, by the volume's UUID.
 type lockTable map[string]lvm.Mode
 
@@ -78,12 +84,12 @@ func (g *Group) locks(ctx context.Context, info lvm.GroupInfo) (lockTable, error
 
 // listed are the locks in what lvmlockctl lists, or where that may be cut those that the lock manager keeps.
 func (g *Group) listed(ctx context.Context, listing []byte, manager string) (lockTable, error) {
-	if len(listing) < mayBeCut {
+	if len(listing) < mayBeCut && !unfinished.MatchString(string(listing)) {
 		return parseLocks(listing, g.name)
 	}
 	held, err := g.kept(ctx, manager)
 	if err != nil {
-		return nil, fmt.Errorf("%w: lvmlockctl's listing is too long to be whole, and %w", ErrNoLockManager, err)
+		return nil, fmt.Errorf("%w: lvmlockctl's listing may lack locks, and %w", ErrNoLockManager, err)
 	}
 	return held, nil
 }

@@ -249,6 +249,9 @@ func lvmlockctl(h *Host, out *reply, _ arguments) {
 		out.status = 255
 		return
 	}
+	if h.looping {
+		out.stdout.WriteString("result -28\n")
+	}
 	for _, g := range h.store.groups {
 		if !g.shared() || h.locking == LockdNotStarted {
 			continue
@@ -257,7 +260,7 @@ func lvmlockctl(h *Host, out *reply, _ arguments) {
 		for i := range min(h.former, mostListed) {
 			fmt.Fprintf(&out.stdout, "LK LV un fAkeLV-0000-1111-2222-3333-4444-%06d\n", i)
 		}
-		if h.former >= mostListed {
+		if h.former >= mostListed || h.looping {
 			return // and with status 0
 		}
 		for _, v := range g.volumes {
