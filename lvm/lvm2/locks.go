@@ -55,8 +55,8 @@ const lockctl = "lvmlockctl"
 const mayBeCut = 256 << 10
 
 // unfinished is how lvmlockctl says, on standard output and with status 0, that lvmlockd has not come to the end of
-// its locks. That happens to short listings, too: it walks its lists while they change, and may go round in one until
-// its room is used up (-28, ENOSPC; seen with 2.03.16 while twelve volumes were made at once).
+// its locks. That happens to short listings, too: 2.03.16 was seen to use up its room (-28, ENOSPC) on twelve volumes
+// that were made at once, probably by going round in a list that changed meanwhile.
 var unfinished = lazyregexp.New(`(?m)^result -\d+$`)
 
 // lockTable is the lock that this node holds on each volume, by the volume's UUID.
