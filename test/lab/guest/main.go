@@ -33,6 +33,8 @@ func start(args []string) int {
 		err = initialize()
 	case len(args) == 2 && args[1] == "serve":
 		err = serve()
+	case len(args) == 2 && args[1] == "udevd":
+		err = becomeUdevd()
 	default:
 		err = fmt.Errorf("%v: not a role of this program", args)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"one-clvm/internal/run"
 	"one-clvm/test/lab/profile"
@@ -57,7 +58,7 @@ func startSSH(ctx context.Context) error {
 }
 
 func startDevices(ctx context.Context, p profile.Profile) error {
-	if err := call(ctx, "/lib/systemd/systemd-udevd", "--daemon"); err != nil {
+	if err := call(ctx, installed, "udevd"); err != nil {
 		return err
 	}
 	modules := []string{"dm-mod"}
@@ -74,6 +75,30 @@ func startDevices(ctx context.Context, p profile.Profile) error {
 		return err
 	}
 	return call(ctx, "udevadm", "settle")
+}
+
+// becomeUdevd goes on as udevd, with the control socket that systemd would give it. The one that udevd 252 makes
+// itself asks for the sender's credentials only after accept (udev-ctrl.c): a message that comes between the two is
+// taken for a stranger's, and "udevadm settle" fails with "Broken pipe".
+func becomeUdevd() error {
+	const (
+		udevd   = "/lib/systemd/systemd-udevd"
+		control = "/run/udev/control"
+		passed  = 3 // sd_listen_fds(3)
+	)
+	socket, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return fmt.Errorf("%s: %w", control, err)
+	}
+	err = errors.Join(unix.SetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_PASSCRED, 1),
+		unix.Bind(socket, &unix.SockaddrUnix{Name: control}), unix.Listen(socket, unix.SOMAXCONN))
+	if err == nil && socket != passed {
+		err = errors.Join(unix.Dup2(socket, passed), unix.Close(socket))
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", control, err)
+	}
+	return unix.Exec(udevd, []string{udevd, "--daemon"}, append(os.Environ(), "LISTEN_FDS=1", fmt.Sprint("LISTEN_PID=", os.Getpid())))
 }
 
 // startDLM starts corosync, waits for all members, and only then dlm_controld: one that
