@@ -32,8 +32,8 @@ func startPrefetch(source chunkSource, buffers, size int) *prefetcher {
 		free: make(chan []byte, buffers),
 		stop: make(chan struct{}),
 	}
-	for range buffers {
-		p.free <- blockdev.Buffer(size)
+	for _, buf := range blockdev.Buffers(buffers, size) {
+		p.free <- buf
 	}
 	go p.run(source)
 	return p

@@ -26,9 +26,8 @@ const depth = 4
 func CopyRanges(ctx context.Context, src io.ReaderAt, ranges []Range, dst io.WriterAt, progress func(int64)) (written int64, err error) {
 	c := &rangeCopy{src: src, dst: dst, left: slices.Clone(ranges), progress: progress}
 	copies, ctx := errgroup.WithContext(ctx)
-	for range depth {
+	for _, buf := range blockdev.Buffers(depth, maxExtent) {
 		copies.Go(func() error {
-			buf := blockdev.Buffer(maxExtent)
 			for {
 				if err := ctx.Err(); err != nil {
 					return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync/atomic"
 	"unsafe"
 
@@ -77,10 +78,26 @@ func Direct(f *os.File, flags int) (*os.File, error) {
 	return out, nil
 }
 
-// Buffer is one of size bytes that is aligned.
+// hugePage is the size of a transparent huge page where ordinary ones have 4 KiB, bytes.
+const hugePage = 2 << 20
+
+// Buffer is one of size bytes that is aligned. A large one is in huge pages, if the kernel has some: past the page
+// cache each page is pinned and becomes a segment of the request, which is split where a device takes fewer.
 func Buffer(size int) []byte {
-	buf := make([]byte, size+Alignment)
-	shift := -int(addressOf(buf)) & (Alignment - 1)
+	if size < hugePage {
+		return aligned(size, Alignment)
+	}
+	buf := aligned(size, hugePage)
+	_ = unix.Madvise(buf, unix.MADV_HUGEPAGE) // only a hint
+	return buf
+}
+
+// Buffers are n of size bytes each, a multiple of Alignment, which share the huge pages of one Buffer.
+func Buffers(n, size int) [][]byte { return slices.Collect(slices.Chunk(Buffer(n*size), size)) }
+
+func aligned(size, to int) []byte {
+	buf := make([]byte, size+to)
+	shift := -int(addressOf(buf)) & (to - 1)
 	return buf[shift : shift+size : shift+size]
 }
 

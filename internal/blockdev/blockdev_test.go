@@ -1,8 +1,12 @@
 package blockdev_test
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"unsafe"
 
@@ -56,10 +60,53 @@ func TestWriter(t *testing.T) {
 }
 
 func TestBufferIsAligned(t *testing.T) {
-	for _, size := range []int{1, 777, blockdev.Alignment, 1 << 20} {
+	for _, size := range []int{1, 777, blockdev.Alignment, 1 << 20, 3 << 20} {
 		buf := blockdev.Buffer(size)
 		assert.Zero(t, uintptr(unsafe.Pointer(&buf[0]))%blockdev.Alignment)
 		assert.Len(t, buf, size)
 		assert.Equal(t, size, cap(buf))
 	}
+}
+
+func TestBuffersAreApart(t *testing.T) {
+	const size = 256 << 10
+	for _, n := range []int{1, 3, 9} {
+		buffers := blockdev.Buffers(n, size)
+		require.Len(t, buffers, n)
+		for i, buf := range buffers {
+			assert.Zero(t, uintptr(unsafe.Pointer(&buf[0]))%blockdev.Alignment)
+			copy(buf[:cap(buf)], bytes.Repeat([]byte{byte(i + 1)}, 2*size))
+		}
+		for i, buf := range buffers {
+			assert.Equal(t, size, bytes.Count(buf[:cap(buf)], []byte{byte(i + 1)}))
+		}
+	}
+}
+
+// Whether the kernel has a huge page to give is its own matter.
+func TestLargeBufferAsksForHugePages(t *testing.T) {
+	buf := blockdev.Buffer(4 << 20)
+	address := uintptr(unsafe.Pointer(&buf[0]))
+	assert.Zero(t, address%(2<<20))
+	_, err := os.Stat("/sys/kernel/mm/transparent_hugepage")
+	assert.Equal(t, err == nil, slices.Contains(flagsOfMemory(t, address), "hg"))
+}
+
+// flagsOfMemory are the VmFlags (proc(5)) of the mapping that has the address.
+func flagsOfMemory(t *testing.T, address uintptr) []string {
+	t.Helper()
+	smaps, err := os.ReadFile("/proc/self/smaps")
+	require.NoError(t, err)
+	within := false
+	for line := range strings.Lines(string(smaps)) {
+		var from, to uintptr
+		if _, err := fmt.Sscanf(line, "%x-%x", &from, &to); err == nil {
+			within = from <= address && address < to
+		}
+		if flags, ok := strings.CutPrefix(line, "VmFlags:"); ok && within {
+			return strings.Fields(flags)
+		}
+	}
+	require.FailNow(t, "no mapping has the address")
+	return nil
 }

@@ -62,8 +62,8 @@ func (c *chunk) fill(disk io.ReaderAt) {
 func Scan(ctx context.Context, disk io.ReaderAt, size int64, visit func(off int64, block []byte, d Digest) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	idle, ahead := make(chan *chunk, chunks), make(chan *chunk, chunks)
-	for range chunks {
-		idle <- &chunk{data: blockdev.Buffer(chunkSize), read: make(chan struct{}, 1)}
+	for _, buf := range blockdev.Buffers(chunks, chunkSize) {
+		idle <- &chunk{data: buf, read: make(chan struct{}, 1)}
 	}
 	go func() {
 		defer close(ahead)
