@@ -39,12 +39,12 @@ func (b *bench) fanOut(ctx context.Context) error {
 		name   string
 		atOnce int
 	}{{"fan-out", 1}, {"fan-out-4", 4}} {
-		sent, copied, err := b.alternate(ctx, b.fullRuns, series(0, c.atOnce), series(50, c.atOnce))
+		sent, copied, err := b.alternate(ctx, b.runs, series(0, c.atOnce), series(50, c.atOnce))
 		if err != nil {
 			return err
 		}
 		b.report.ratio(c.name, sent, copied, 2.5, b.zeroing)
-		written, err := median(ctx, b.fullRuns, func(ctx context.Context) (time.Duration, error) { return b.writeMany(ctx, c.atOnce) })
+		written, err := median(ctx, b.runs, func(ctx context.Context) (time.Duration, error) { return b.writeMany(ctx, c.atOnce) })
 		if err != nil {
 			return err
 		}
