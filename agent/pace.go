@@ -3,7 +3,6 @@ package agent
 import (
 	"fmt"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -79,32 +78,4 @@ func processorTicks() (idle, all int64, err error) {
 		all += ticks
 	}
 	return t[3] + t[4], all, nil
-}
-
-// hopeless is how many chunks are not tried after one that did not get smaller, at most: a compressed image.
-const hopeless = 256
-
-// tries tells which chunks are worth one: after some that did not get smaller, ever fewer.
-type tries struct {
-	mu   sync.Mutex
-	skip int // chunks that are not tried
-	next int // how many those will be, after one more that did not get smaller
-}
-
-func (t *tries) worthOne() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.skip = max(t.skip-1, -1)
-	return t.skip < 0
-}
-
-func (t *tries) had(smaller bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if smaller {
-		t.skip, t.next = 0, 0
-		return
-	}
-	t.skip = t.next
-	t.next = min(2*max(t.next, 1), hopeless)
 }

@@ -50,7 +50,6 @@ type payloadWriter struct {
 	failed  atomic.Pointer[error] // why the other end cannot be written to any more
 	ended   chan struct{}
 	pace    pace
-	tries   tries
 }
 
 // chunk is a frame that waits for the link.
@@ -120,7 +119,7 @@ func (p *payloadWriter) Write(b []byte) (int, error) {
 func (p *payloadWriter) queue() {
 	p.check.add(p.plain)
 	c := &chunk{kind: frameData, data: p.plain, plain: len(p.plain)}
-	if (p.packing == PackAlways || p.packing == PackWhenSlow && p.pace.compress.Load()) && p.tries.worthOne() {
+	if p.packing == PackAlways || p.packing == PackWhenSlow && p.pace.compress.Load() {
 		p.packers <- struct{}{}
 		c.packed = make(chan struct{})
 		go p.pack(c)
@@ -129,14 +128,14 @@ func (p *payloadWriter) queue() {
 	p.plain = p.buffer()
 }
 
+// pack leaves a chunk as it is that gets hardly smaller. Trying costs little: the encoder skips over what is
+// compressed already, at some gigabytes in a second.
 func (p *payloadWriter) pack(c *chunk) {
 	buf := p.buffer()
 	packed := s2.EncodeBetter(buf[:cap(buf)], c.data)
-	smaller := len(packed) < len(c.data)*7/8
-	if smaller {
+	if len(packed) < len(c.data)*7/8 {
 		c.kind, c.data, buf = framePacked, packed, c.data
 	}
-	p.tries.had(smaller)
 	p.free <- buf[:0]
 	<-p.packers
 	close(c.packed)

@@ -92,22 +92,6 @@ func TestPayloadsArePackedWhereTheLinkIsSlow(t *testing.T) {
 	}
 }
 
-func TestCompressedImagesAreHardlyTried(t *testing.T) {
-	var some tries
-	tried := 0
-	for range 10 * hopeless {
-		if some.worthOne() {
-			tried++
-			some.had(false)
-		}
-	}
-	assert.Less(t, tried, 20)
-	some.had(true)
-	assert.True(t, some.worthOne())
-	some.had(false)
-	assert.True(t, some.worthOne(), "one file among others says little")
-}
-
 // A node that makes the volume first keeps the payload waiting, whatever the link is like.
 func TestPaceBeginsWhenTheNodeIsReady(t *testing.T) {
 	long := time.Now().Add(-time.Minute)
