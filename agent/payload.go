@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/minio/minlz"
 )
 
 // Packing says whether payloads are compressed on their way.
@@ -32,8 +33,8 @@ type Trailer struct {
 
 const (
 	// waiting is how many chunks may wait for the link.
-	waiting = 16
-	// packers is how many are compressed at once: one processor does not keep up with a link of 1 Gbit/s.
+	waiting = 4
+	// packers is how many are compressed at once: the link is not to wait for one processor.
 	packers = 2
 )
 
@@ -41,6 +42,7 @@ const (
 type payloadWriter struct {
 	frames  *frameWriter
 	packing Packing
+	to      hello
 	check   *payloadCheck
 
 	plain   []byte // what is gathered
@@ -66,7 +68,7 @@ func newPayloadWriter(f *frameWriter, to hello, packing Packing) *payloadWriter 
 		packing = PackNever
 	}
 	p := &payloadWriter{
-		frames: f, packing: packing, check: newPayloadCheck(to), ready: make(chan *chunk, waiting), packers: make(chan struct{}, packers),
+		frames: f, packing: packing, to: to, check: newPayloadCheck(to), ready: make(chan *chunk, waiting), packers: make(chan struct{}, packers),
 		free: make(chan []byte, waiting+2*packers+3), ended: make(chan struct{}),
 	}
 	p.plain = p.buffer()
@@ -128,12 +130,17 @@ func (p *payloadWriter) queue() {
 	p.plain = p.buffer()
 }
 
-// pack leaves a chunk as it is that gets hardly smaller. Trying costs little: the encoder skips over what is
+// pack leaves a chunk as it is that gets hardly smaller. Trying costs little: both encoders skip over what is
 // compressed already, at some gigabytes in a second.
 func (p *payloadWriter) pack(c *chunk) {
 	buf := p.buffer()
-	packed := s2.EncodeBetter(buf[:cap(buf)], c.data)
-	if len(packed) < len(c.data)*7/8 {
+	var packed []byte
+	if p.to.MinLZ {
+		packed = minlz.TryEncode(buf, c.data, minlz.LevelFastest) // as small as S2 makes it, in half the time
+	} else {
+		packed = s2.EncodeBetter(buf, c.data)
+	}
+	if packed != nil && len(packed) < len(c.data)*7/8 {
 		c.kind, c.data, buf = framePacked, packed, c.data
 	}
 	p.free <- buf[:0]
@@ -146,7 +153,7 @@ func (p *payloadWriter) buffer() []byte {
 	case buf := <-p.free:
 		return buf
 	default:
-		return make([]byte, 0, s2.MaxEncodedLen(dataChunk))
+		return make([]byte, 0, s2.MaxEncodedLen(dataChunk)) // MinLZ needs less
 	}
 }
 
@@ -167,14 +174,15 @@ func (p *payloadWriter) close() error {
 	return p.frames.writeJSON(frameTrailer, p.check.trailer())
 }
 
-// unpack is a compressed chunk as it was, in buf if that has room. It is no larger than a frame may be.
+// unpack is a compressed chunk as it was, in buf if that has room. It is no larger than a frame may be. MinLZ
+// tells a block of S2 by its first byte, and reads that, too.
 func unpack(buf, packed []byte) ([]byte, error) {
-	length, err := s2.DecodedLen(packed)
+	length, err := minlz.DecodedLen(packed)
 	if err == nil && length > maxFrame {
 		err = fmt.Errorf("%d bytes in one frame", length)
 	}
 	if err == nil {
-		buf, err = s2.Decode(buf[:cap(buf)], packed)
+		buf, err = minlz.Decode(buf[:cap(buf)], packed)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStream, err)

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/minio/minlz"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 // thisRelease is what an end of it says.
-var thisRelease = hello{Packed: PackWhenSlow, CRC: true}
+var thisRelease = hello{Packed: PackWhenSlow, MinLZ: true, CRC: true}
 
 // gate is a link on which nothing moves before it is opened.
 type gate struct {
@@ -44,11 +45,14 @@ func travelled(t *testing.T, other hello, packing Packing, slow bool, payload []
 		if _, err := io.ReadFull(kinds, head[:]); err != nil {
 			break
 		}
-		_, err := kinds.Seek(int64(binary.BigEndian.Uint32(head[1:])), io.SeekCurrent)
+		block := make([]byte, binary.BigEndian.Uint32(head[1:]))
+		_, err := io.ReadFull(kinds, block)
 		require.NoError(t, err)
 		switch frameType(head[0]) {
 		case framePacked:
 			packed++
+			_, notS2 := s2.Decode(nil, block)
+			assert.Equal(t, other.MinLZ, notS2 != nil, "S2 is for those ends that read nothing else")
 		case frameData:
 			plain++
 		}
@@ -83,7 +87,8 @@ func TestPayloadsArePackedWhereTheLinkIsSlow(t *testing.T) {
 		"slow": {thisRelease, PackWhenSlow, true, text, waiting}, "fast": {thisRelease, PackWhenSlow, false, text, 0},
 		"never": {thisRelease, PackNever, true, text, 0}, "always": {thisRelease, PackAlways, false, text, waiting},
 		"a first release, which knows neither that nor a CRC": {hello{}, PackAlways, true, text, 0},
-		"it would get larger": {thisRelease, PackAlways, true, noise, 0},
+		"a release that knows only S2":                        {hello{Packed: PackWhenSlow}, PackAlways, true, text, waiting},
+		"it would get larger":                                 {thisRelease, PackAlways, true, noise, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			packed, plain := travelled(t, c.other, c.packing, c.slow, c.payload)
@@ -144,10 +149,11 @@ func TestProcessorTicks(t *testing.T) {
 
 // What a peer compresses is no larger than a frame, however small it came.
 func TestUnpackIsBounded(t *testing.T) {
-	plain, err := unpack(nil, s2.Encode(nil, make([]byte, dataChunk)))
-	require.NoError(t, err)
-	assert.Len(t, plain, dataChunk)
-	for name, packed := range map[string][]byte{"too large": s2.Encode(nil, make([]byte, maxFrame+1)), "garbage": []byte("garbage"), "nothing": nil} {
+	large := make([]byte, maxFrame+1)
+	for name, packed := range map[string][]byte{
+		"too large": minlz.TryEncode(nil, large, minlz.LevelFastest), "too large, in S2": s2.Encode(nil, large),
+		"garbage": []byte("garbage"), "garbage that begins as MinLZ": []byte("\x00garbage"), "nothing": nil,
+	} {
 		_, err := unpack(nil, packed)
 		require.ErrorIs(t, err, ErrStream, name)
 	}

@@ -18,10 +18,10 @@ const Protocol = 1
 const preamble = "\x00one-clvm-agent\n"
 
 const (
-	maxFrame  = 1 << 20   // bytes of one frame's payload
-	maxResult = 64 << 20  // the same of a result: the list of a large group's volumes
-	dataChunk = 256 << 10 // bytes of payload in one data frame
-	maxNoise  = 64 << 10  // bytes of login noise tolerated before the preamble
+	maxFrame  = 1 << 20  // bytes of one frame's payload
+	maxResult = 64 << 20 // the same of a result: the list of a large group's volumes
+	dataChunk = maxFrame // bytes of payload in one data frame: a quarter of it would be compressed by 5 % less
+	maxNoise  = 64 << 10 // bytes of login noise tolerated before the preamble
 )
 
 // frameType is the kind of a frame: one byte on the wire, then the payload's length
@@ -32,7 +32,7 @@ const (
 	frameHello    frameType = 'H' // JSON hello, the first frame of each end
 	frameRequest  frameType = 'R' // JSON Request
 	frameData     frameType = 'D' // bytes of the payload
-	framePacked   frameType = 'C' // the same, compressed with S2: only to an end whose hello has Packed
+	framePacked   frameType = 'C' // the same as a block of MinLZ or S2, as the other end's hello allows
 	frameTrailer  frameType = 'T' // JSON Trailer, after the last data frame
 	frameAbort    frameType = 'A' // text: the sender's source failed, discard everything
 	frameAlive    frameType = 'N' // nothing, a sign of life
@@ -56,6 +56,8 @@ type hello struct {
 	Version  string `json:"version"`
 	// Packed is how payloads may come to this end; "" of a release that does not know S2.
 	Packed Packing `json:"s2,omitempty"`
+	// MinLZ: this end reads that besides S2, its predecessor.
+	MinLZ bool `json:"minlz,omitempty"`
 	// Asks: this end says by frameWanted that it needs the payload of a request with Cache; others take it
 	// unasked.
 	Asks bool `json:"asks,omitempty"`
@@ -108,7 +110,7 @@ func (f *frameWriter) greet(version string, packed Packing) error {
 	if err != nil {
 		return err
 	}
-	return f.writeJSON(frameHello, hello{Protocol: Protocol, Version: version, Packed: packed, Asks: true, CRC: true})
+	return f.writeJSON(frameHello, hello{Protocol: Protocol, Version: version, Packed: packed, MinLZ: true, Asks: true, CRC: true})
 }
 
 // frameReader reads frames; the payload it returns is valid until the next call. One that came compressed

@@ -22,7 +22,8 @@ var why = map[string]string{
 	"github.com/beevik/etree":           "documents of oned, libvirt and the clusters, read and changed in place",
 	"github.com/dustin/go-humanize":     "sizes in messages",
 	"github.com/google/renameio/v2":     "files that appear whole or not at all",
-	"github.com/klauspost/compress":     "zstd, gzip at the speed of the link, and S2 on it",
+	"github.com/klauspost/compress":     "zstd, gzip at the speed of the link, and S2 on it to releases without MinLZ",
+	"github.com/minio/minlz":            "what travels over a slow link: as small as by S2, in half the time",
 	"github.com/klauspost/pgzip":        "gzip on all processors",
 	"github.com/kolo/xmlrpc":            "oned's interface",
 	"github.com/mattn/go-isatty":        "whether a person reads the output",
@@ -98,7 +99,7 @@ func modules(t *testing.T, packages ...string) (found []module) {
 var licences = []struct{ name, sentence string }{
 	{"GPL", "GNU GENERAL PUBLIC LICENSE"}, {"MPL-2.0", "Mozilla Public License"},
 	{"Apache-2.0", "http://www.apache.org/licenses/LICENSE-2.0"},
-	{"Apache-2.0", "Apache License\n                           Version 2.0"},
+	{"Apache-2.0", "Version 2.0, January 2004"},
 	{"BSD-3-Clause", "Neither the name"},
 	{"BSD-3-Clause", "names of its contributors may not be used"},
 	{"BSD-2-Clause", "Redistributions in binary form"},
