@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/binary"
+	"fmt"
 	"io"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -111,40 +113,46 @@ func TestPaceBeginsWhenTheNodeIsReady(t *testing.T) {
 // Each row is an interval of 200 ms.
 func TestPace(t *testing.T) {
 	const mib = 1 << 20
+	const half = paceInterval / 2 // of one processor
 	var p pace
 	for _, c := range []struct {
-		why     string
-		idle    bool
-		plain   int64
-		writing time.Duration
-		want    bool
+		why            string
+		plain          int64
+		writing, spare time.Duration
+		want           bool
 	}{
-		{"the processors are busy", false, 25 * mib, paceInterval, false},
-		{"the link waits for this end", true, 25 * mib, paceInterval / 4, false},
-		{"a slow link", true, 25 * mib, paceInterval, true},
-		{"it pays, though the processors are busy now", false, 50 * mib, paceInterval / 4, true},
-		{"the other end's disk flushes", false, 20 * mib, paceInterval / 4, true},
+		{"the processors are busy", 25 * mib, paceInterval, half / 2, false},
+		{"half a processor does not keep up with a fast link", 75 * mib, paceInterval, half, false},
+		{"the link waits for this end", 25 * mib, paceInterval / 4, half, false},
+		{"half a processor does with a slow link, however many others are busy", 25 * mib, paceInterval, half, true},
+		{"it pays, though the processors are busy now", 50 * mib, paceInterval / 4, 0, true},
+		{"the other end's disk flushes", 20 * mib, paceInterval / 4, 0, true},
 	} {
 		p.plain, p.writing = c.plain, c.writing
-		assert.Equal(t, c.want, p.pays(paceInterval, c.idle), c.why)
+		assert.Equal(t, c.want, p.pays(paceInterval, c.spare), c.why)
 		p.compress.Store(c.want)
 	}
 	intervals := 0
-	for p.pays(paceInterval, false) { // others want the processors, and go on
+	for p.pays(paceInterval, 0) { // others want the processors, and go on
 		intervals++
 		require.Less(t, intervals, 10)
 	}
 	p.compress.Store(false)
-	assert.False(t, p.pays(paceInterval, true), "the link waits for this end")
+	assert.False(t, p.pays(paceInterval, half), "the link waits for this end")
 	p.writing = paceInterval
-	assert.True(t, p.pays(paceInterval, true), "and no more")
+	assert.True(t, p.pays(paceInterval, half), "and no more")
 }
 
-func TestProcessorTicks(t *testing.T) {
-	idle, all, err := processorTicks()
+// /proc/uptime tells it in seconds, without the time that was waited for disks.
+func TestIdleTime(t *testing.T) {
+	text, err := os.ReadFile("/proc/uptime")
 	require.NoError(t, err)
-	assert.Positive(t, idle)
-	assert.Greater(t, all, idle)
+	var up, told float64
+	_, err = fmt.Sscan(string(text), &up, &told)
+	require.NoError(t, err)
+	idle, err := idleTime()
+	require.NoError(t, err)
+	assert.Greater(t, idle.Seconds(), told/2)
 }
 
 // What a peer compresses is no larger than a frame, however small it came.
