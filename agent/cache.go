@@ -15,8 +15,8 @@ import (
 )
 
 // The content of a disk that is made of an image file comes from the front-end. As soon as a second VM has a
-// disk of the same file, an image volume is made of what comes, the cached image, of which that disk and all
-// further ones are copies: from the SAN to the SAN. It goes when space is short.
+// disk of the same file, or is known to need one, an image volume is made of what comes, the cached image, of which
+// that disk and all further ones are copies: from the SAN to the SAN. It goes when space is short.
 
 // Cache names the cached image that may have the content of a request's payload.
 type Cache struct {
@@ -24,6 +24,8 @@ type Cache struct {
 	File  string `json:"file"`  // stands for the file as it is now, and for what is made of it: 8 to 32 of 0-9 a-f
 	Size  int64  `json:"size"`  // of the cached image, bytes
 	Share int    `json:"share"` // of the volume group that all cached images may take, percent
+	// Others: other VMs can use it, too, so that it is worth making before a second disk shows that.
+	Others bool `json:"others,omitempty"`
 }
 
 func (k *Cache) tag() string { return lvm.TagFile + "=" + k.File }
@@ -115,7 +117,7 @@ func (c *session) cache(ctx context.Context, g lvm.Group, name string) error {
 	if err == nil && v.Tags.Has(c.req.Cache.tag()) && !v.Tags.Has(lvm.TagBuilding) && !v.Tags.Has(lvm.TagQuarantine) {
 		return nil
 	}
-	if !slices.ContainsFunc(volumes, c.isOfSameFile) {
+	if !c.req.Cache.Others && !slices.ContainsFunc(volumes, c.isOfSameFile) {
 		return errNotCached
 	}
 	size := c.req.Cache.Size

@@ -69,6 +69,19 @@ func TestCachedImage(t *testing.T) {
 	assert.Equal(t, cachedImage, res.Volumes[0].Name)
 }
 
+func TestFirstDiskLeavesCachedImageForOthers(t *testing.T) {
+	n := newNode(t)
+	q := n.ofImageFile(1)
+	q.Cache.Others = true
+	_, err := n.do(q, Transfer{Send: func(w io.Writer) error {
+		_, err := w.Write(extentsOf(t, map[int64]string{0: "boot", 5<<20 + 3: "data"}))
+		return err
+	}})
+	require.NoError(t, err)
+	assert.False(t, n.deploy(2), "the file is sent once")
+	assert.Equal(t, n.content("lv-one-2-0"), n.content("lv-one-1-0"))
+}
+
 // Many VMs start at once, on many nodes: one of these makes the cached image, and the file is not sent to the others.
 func TestCachedImageOfAnotherNodeIsAwaited(t *testing.T) {
 	n := newNode(t)

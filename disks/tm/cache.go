@@ -20,9 +20,11 @@ func (f *facts) cacheOf(q *agent.Request, form imageForm, image *os.File, least 
 	if share == 0 || f.disk.Save || ownUUID {
 		return nil, nil
 	}
-	size := least
-	if form.mode != tarmode.RAW { // the file system fills the disk; how large a compressed disk is, nobody knows
-		size = q.Size
+	size, others := least, len(f.image.VMs) > 1 // oned lists a VM there from when it is made, since 4.0
+	if form.mode != tarmode.RAW {
+		// The file system fills the disk; how large a compressed disk is, nobody knows. It serves only disks of this
+		// size, which those of the other VMs need not have.
+		size, others = q.Size, false
 	}
 	info, err := image.Stat()
 	if err != nil {
@@ -35,5 +37,5 @@ func (f *facts) cacheOf(q *agent.Request, form imageForm, image *os.File, least 
 	// The time of the last change of the inode is one that no user can set.
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %d %d %d\n%s %s %s %s %q %t %d",
 		image.Name(), st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano(), q.Content, form, q.FSType, q.FSUUID, q.FSLabel, q.FSDefaults, size))
-	return &agent.Cache{Image: f.disk.ImageID, File: hex.EncodeToString(sum[:16]), Size: size, Share: share}, nil
+	return &agent.Cache{Image: f.disk.ImageID, File: hex.EncodeToString(sum[:16]), Size: size, Share: share, Others: others}, nil
 }

@@ -52,6 +52,18 @@ func TestCacheOfADisk(t *testing.T) {
 	assert.Equal(t, first, b.cached(), "what a larger disk has more is empty")
 }
 
+func TestCacheForOtherVMs(t *testing.T) {
+	b := newBench(t)
+	b.tgz("etc/hostname")
+	b.oned.images[0].VMs = []int{0, 1}
+	assert.False(t, b.cached().Others, "their file systems may be of other sizes")
+	require.NoError(t, os.WriteFile(b.image, make([]byte, 5<<20), 0o600))
+	b.oned.images[0].Template = map[string]string{"MODE": "RAW"}
+	assert.True(t, b.cached().Others)
+	b.oned.images[0].VMs = []int{0}
+	assert.False(t, b.cached().Others)
+}
+
 func TestWhatIsNotCached(t *testing.T) {
 	for name, set := range map[string]func(*bench){
 		"a persistent image": func(b *bench) { b.oned.vm.Disks[0].Save = true },

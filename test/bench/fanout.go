@@ -19,7 +19,7 @@ import (
 const fanned = 20
 
 // fanOut: CLONE of one image file for many VMs, with each of them sent by the front-end, against the cached
-// image that the second one leaves on the SAN; one after the other, and four at a time. What the disk takes for the
+// image that the first one leaves on the SAN; one after the other, and four at a time. What the disk takes for the
 // data alone is the limit of both. Over a link as most front-ends have it, that is the limit of the first way.
 func (b *bench) fanOut(ctx context.Context) error {
 	raw, err := b.rawImage(ctx, 8)
@@ -61,11 +61,14 @@ func (b *bench) fanOut(ctx context.Context) error {
 	return errors.Join(b.limitLink(ctx, unlimited), b.machine.Configure(nodeSettings, nil))
 }
 
+// deployMany has all VMs there before the first one gets its disk, as onetemplate instantiate --multiple does.
 func (b *bench) deployMany(ctx context.Context, image fakeoned.Image, atOnce int) (time.Duration, error) {
 	first := b.vm + 1
 	for range fanned {
 		b.newVM(fakeoned.CloneDisk(0, image, 0))
+		image.VMs = append(image.VMs, b.vm)
 	}
+	b.machine.Oned.Put(fakeoned.Images, image.ID, image.Document())
 	took, err := b.forMany(ctx, first, atOnce, func(ctx context.Context, vm int) (testbed.Result, error) {
 		return b.machine.RunAsOneadmin(ctx, testbed.Verb("clone"), "frontend:"+image.Source, targetOf(vm), strconv.Itoa(vm), strconv.Itoa(fakeoned.ImageDS))
 	})

@@ -30,6 +30,7 @@ type Image struct {
 	SizeMiB  int64             // as oned registered it
 	Format   string            // as oned registered it; "": raw
 	Template map[string]string // MODE, SIZE, FSTYPE, …
+	VMs      []int             // that have a disk of it, deployed or not
 }
 
 // Document is the image as one.image.info shows it.
@@ -40,6 +41,9 @@ func (i Image) Document() string {
 		"FORMAT": cmp.Or(i.Format, "raw"),
 	})
 	set(doc.Root().SelectElement("TEMPLATE"), i.Template)
+	for _, vm := range i.VMs {
+		doc.Root().SelectElement("VMS").CreateElement("ID").SetText(strconv.Itoa(vm))
+	}
 	return write(doc)
 }
 

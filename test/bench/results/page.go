@@ -27,7 +27,7 @@ var what = map[string]string{
 	"deploy-raw-1g":                  "CLONE of a raw disk that travels as it is (`TRANSFER_COMPRESSION=never`) against the default, over a link of 1 Gbit/s",
 	"deploy-raw-10g":                 "the same without a limit",
 	"deploy-qcow2":                   "`qemu-img convert` on the front-end and CLONE of the raw disk that it makes, against CLONE of the QCOW2 file",
-	"fan-out":                        "CLONE of a raw disk for 20 VMs, one after the other, each sent by the front-end (`CACHE_SPACE=0`), against the default, which has a cached image from the second one on",
+	"fan-out":                        "CLONE of a raw disk for 20 VMs that OpenNebula has already, one after the other, each sent by the front-end (`CACHE_SPACE=0`), against the default, with which the first one leaves a cached image",
 	"limit-fan-out":                  "as much data written by `dd` onto 20 volumes that are there, one after the other, against that default: the share of what is possible",
 	"fan-out-4":                      "CLONE for 20 VMs in both ways, four at a time",
 	"fan-out-1g":                     "the same over a link of 1 Gbit/s, as front-ends have it; one run of each side",
