@@ -35,14 +35,15 @@ func (b *bench) overLink(ctx context.Context) error {
 		name  string
 		limit []string
 		bound float64
+		runs  int
 	}{
-		{"deploy-raw-1g", gigabit, 1.8},
-		{"deploy-raw-10g", unlimited, 0.97},
+		{"deploy-raw-1g", gigabit, 1.8, 2*b.runs + 1},
+		{"deploy-raw-10g", unlimited, 0.97, 10*b.runs + 1}, // 3 % are to be told, and two runs differ by 10
 	} {
 		if err := b.limitLink(ctx, link.limit); err != nil {
 			return err
 		}
-		plain, ours, err := b.alternate(ctx, 2*b.runs+1, packed("never"), packed("auto")) // which are much alike
+		plain, ours, err := b.alternate(ctx, link.runs, packed("never"), packed("auto"))
 		if err != nil {
 			return err
 		}
