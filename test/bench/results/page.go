@@ -37,8 +37,8 @@ var what = map[string]string{
 	"backup-increment-bytes":         "what these send",
 	"poll":                           "time of processors to ask libvirt for each VM, against one question for all",
 	"poll-budget":                    "one second of a processor, against that question",
-	"memory-front-end":               "96 MiB against the largest process on the front-end",
-	"memory-node":                    "96 MiB against the largest process on the node",
+	"memory-front-end":               "96 MiB against the most that the processes on the front-end had together, also of four deploys at once",
+	"memory-node":                    "96 MiB against the same on the node",
 }
 
 // Markdown is the page; plot is the name of the picture's file.
