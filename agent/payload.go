@@ -33,7 +33,7 @@ type Trailer struct {
 
 const (
 	// waiting is how many chunks may wait for the link.
-	waiting = 4
+	waiting = 2
 	// packers is how many are compressed at once: the link is not to wait for one processor.
 	packers = 2
 )
