@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -37,9 +38,13 @@ func travelled(t *testing.T, other hello, packing Packing, slow bool, payload []
 	link := &gate{open: make(chan struct{})}
 	w := newPayloadWriter(&frameWriter{w: link}, other, packing)
 	w.pace.compress.Store(slow)
+	open := sync.OnceFunc(func() { close(link.open) })
+	if packing != PackWhenSlow { // nothing is judged, and more may be written than can wait
+		open()
+	}
 	_, err := w.Write(payload)
 	require.NoError(t, err)
-	close(link.open)
+	open()
 	require.NoError(t, w.close())
 
 	for kinds := bytes.NewReader(link.Bytes()); ; {
@@ -96,6 +101,20 @@ func TestPayloadsArePackedWhereTheLinkIsSlow(t *testing.T) {
 			packed, plain := travelled(t, c.other, c.packing, c.slow, c.payload)
 			assert.Equal(t, []int{c.packed, waiting - c.packed}, []int{packed, plain})
 		})
+	}
+}
+
+// Buffers are used again, by chunks that were compressed and by those that were not.
+func TestLongPayloadArrivesWhole(t *testing.T) {
+	var payload []byte
+	for i := range 8 {
+		noise := make([]byte, dataChunk)
+		_, _ = rand.Read(noise) // never fails
+		payload = append(append(payload, noise...), bytes.Repeat([]byte{byte(i)}, dataChunk)...)
+	}
+	for _, other := range []hello{thisRelease, {Packed: PackWhenSlow}} {
+		packed, plain := travelled(t, other, PackAlways, false, payload)
+		assert.Equal(t, []int{8, 8}, []int{packed, plain})
 	}
 }
 
@@ -158,6 +177,11 @@ func TestIdleTime(t *testing.T) {
 // What a peer compresses is no larger than a frame, however small it came.
 func TestUnpackIsBounded(t *testing.T) {
 	large := make([]byte, maxFrame+1)
+	for _, packed := range [][]byte{minlz.TryEncode(nil, large[1:], minlz.LevelFastest), s2.Encode(nil, large[1:])} {
+		plain, err := unpack(nil, packed)
+		require.NoError(t, err)
+		assert.Len(t, plain, maxFrame)
+	}
 	for name, packed := range map[string][]byte{
 		"too large": minlz.TryEncode(nil, large, minlz.LevelFastest), "too large, in S2": s2.Encode(nil, large),
 		"garbage": []byte("garbage"), "garbage that begins as MinLZ": []byte("\x00garbage"), "nothing": nil,
