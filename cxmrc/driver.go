@@ -76,7 +76,7 @@ var Driver = Registry{
 	{Name: "LOCK_DIR", Kind: KindPath, Default: "/var/lock/one",
 		Doc: "Directory for the lock files of SINGLE_WRITER on the front-end."},
 	{Name: "STATE_DIR", Kind: KindPath, Default: "/var/lib/one/one-clvm",
-		Doc: "Directory for what the drivers know of the nodes, on the front-end."},
+		Doc: "Directory for what the drivers know of the nodes, and for the sockets of shared ssh connections, on the front-end."},
 	{Name: "LOCAL_EXPIRY", Kind: KindInt, Default: "86400", Min: 60, Max: 30 * day,
 		Doc: "Seconds until all nodes are asked again whether a volume group without a lock manager is one node's own."},
 	{Name: "MIGRATION_TIMEOUT", Kind: KindInt, Default: "3600", Min: 60, Max: day,

@@ -2,9 +2,12 @@ package steps
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +17,7 @@ import (
 	"one-clvm/agent"
 	"one-clvm/cxmrc"
 	"one-clvm/internal/clock"
+	"one-clvm/internal/owner"
 	"one-clvm/internal/run"
 )
 
@@ -26,12 +30,26 @@ type Connection struct {
 
 // Do implements Agents.
 func (c Connection) Do(ctx context.Context, host string, q agent.Request, t agent.Transfer) (agent.Result, error) {
-	var options []string
-	if (t.Send != nil || t.Receive != nil) && !isSelf(host) {
-		options = slices.Concat(ownConnection, c.fastCiphers(ctx, host))
+	if t.Send == nil && t.Receive == nil || isSelf(host) {
+		return c.login(ctx, c.host(host), q, t)
 	}
+	ciphers := c.fastCiphers(ctx, host)
+	if q.Cache != nil && q.Cache.Others {
+		res, err := c.Client.Do(ctx, c.host(host, slices.Concat(c.sharedConnection(host, q.Cache), ciphers)...), q, t)
+		if !errors.Is(err, agent.ErrUnreachable) {
+			return res, err
+		}
+		if c.Client.OnLog != nil {
+			c.Client.OnLog(agent.LogLine{Level: "info", Text: fmt.Sprintf("op %s: no connection is shared with the image's other disks: %v", q.Operation, err)})
+		}
+	}
+	return c.login(ctx, c.host(host, slices.Concat(ownConnection, ciphers)...), q, t)
+}
+
+// login runs a request, and begins again where sshd has turned it away.
+func (c Connection) login(ctx context.Context, host agent.Host, q agent.Request, t agent.Transfer) (agent.Result, error) {
 	for login := 1; ; login++ {
-		res, err := c.Client.Do(ctx, c.host(host, options...), q, t)
+		res, err := c.Client.Do(ctx, host, q, t)
 		rest := time.Duration(login) * (firstRest + rand.N(firstRest))
 		if login == logins || !turnedAway(err) || clock.Sleep(ctx, rest) != nil {
 			return res, err
@@ -55,6 +73,18 @@ func turnedAway(err error) bool {
 // ownConnection is for disks. Since OpenNebula 5.12 each ssh of oneadmin shares a connection that the drivers have
 // left (ControlPath in its configuration): all disks for a node would go through one process, and by its cipher.
 var ownConnection = []string{"-o", "ControlPath=none"}
+
+// sharedConnection is for the disks that a node makes of one cached image: one of them has data to send, and for the
+// others a login would be a good part of the time. It stays for a minute, since OpenNebula's scheduler gives a host one
+// VM each time that it runs. ssh goes on alone where the socket is stale or its master has no more sessions, but ends
+// where it cannot make the socket (mux.c), or lacks ControlPersist (before OpenSSH 5.6).
+func (c Connection) sharedConnection(host string, cache *agent.Cache) []string {
+	dir := c.Config.String("STATE_DIR")
+	_ = owner.MakeDir(dir, 0o700)                          // else ssh says that it has no place for the socket
+	name := sha256.Sum256([]byte(host + " " + cache.File)) // a socket's path has room for 107 bytes
+	socket := filepath.Join(dir, fmt.Sprintf("ssh-%x", name[:8]))
+	return []string{"-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-S", socket}
+}
 
 // fastCiphers has ssh prefer AES-GCM where processors have instructions for it: a large disk takes a fifth less
 // time. OpenSSH begins with ChaCha20, and is asked what it would offer, so that nothing is offered that somebody

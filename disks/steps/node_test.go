@@ -4,7 +4,9 @@ import (
 	"context"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -138,6 +140,36 @@ func TestDisksHaveTheirOwnConnection(t *testing.T) {
 		require.ErrorIs(t, err, agent.ErrProtocol)
 		assert.Equal(t, c.own, slices.Contains(dialled, "ControlPath=none"), dialled)
 	}
+}
+
+// Disks share a connection that are of one file and for one node; where that fails, each has its own.
+func TestDisksOfACachedImageShareAConnection(t *testing.T) {
+	state := filepath.Join(t.TempDir(), "state")
+	cfg, err := cxmrc.Parse(strings.NewReader("STATE_DIR="+state), "cxmrc", cxmrc.Driver)
+	require.NoError(t, err)
+	paths := func(host string, cache agent.Cache) (tried []string) {
+		ssh := run.Func(func(_ context.Context, c run.Cmd) (run.Result, error) {
+			if at := slices.Index(c.Args, "-S"); at >= 0 {
+				tried = append(tried, c.Args[at+1])
+			}
+			if slices.Contains(c.Args, "ControlPath=none") {
+				tried = append(tried, "none")
+			}
+			return run.Result{}, &run.Error{Argv: c.Args, Status: 255}
+		})
+		_, err := Connection{Config: cfg, Client: &agent.Client{Runner: ssh, StallTimeout: time.Minute}}.Do(t.Context(), host, agent.Request{Cache: &cache}, agent.Transfer{Send: func(io.Writer) error { return nil }})
+		require.ErrorIs(t, err, agent.ErrUnreachable)
+		return tried
+	}
+	first := paths("node1", agent.Cache{File: "a", Others: true})
+	require.Len(t, first, 2)
+	assert.Equal(t, state, filepath.Dir(first[0]))
+	assert.Equal(t, "none", first[1])
+	assert.DirExists(t, state)
+	assert.Equal(t, first, paths("node1", agent.Cache{File: "a", Others: true}))
+	assert.NotEqual(t, first, paths("node2", agent.Cache{File: "a", Others: true}))
+	assert.NotEqual(t, first, paths("node1", agent.Cache{File: "b", Others: true}))
+	assert.Equal(t, []string{"none"}, paths("node1", agent.Cache{File: "a"}))
 }
 
 // sshd turns logins away where many begin at once.

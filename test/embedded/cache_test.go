@@ -5,6 +5,9 @@ package embedded
 import (
 	"os"
 	"slices"
+	"strings"
+	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -34,8 +37,50 @@ func (s *site) uncached(group string) []lvm.Volume {
 	return s.volumesOf(group)
 }
 
-// cacheScenes are about the cached image of a file: it is made for the second disk of the file, the third is
-// copied from it, and it makes room for another disk.
+// ofSeveral has oned list another VM in an image's record, until the end of the test.
+func (s *site) ofSeveral(image fakeoned.Image) {
+	document := s.oned.Document(fakeoned.Images, image.ID)
+	s.Cleanup(func() { s.oned.Put(fakeoned.Images, image.ID, document) })
+	image.VMs = []int{vmID, vmID + 1}
+	s.oned.Put(fakeoned.Images, image.ID, image.Document())
+}
+
+// The disks of an image of several VMs take one login, and are made also where that cannot be.
+func TestCachedImageTakesOneLogin(t *testing.T) {
+	s := start(t, testbed.Options{})
+	image := s.image(18, map[string]string{"MODE": "RAW", "SIZE": "16M"})
+	s.sparseDisk(image.Source, 16<<20)
+	s.ofSeveral(image)
+	sessions := testbed.Home + "/sessions"
+	s.replaced(testbed.Home+"/.ssh/rc", `echo "$SSH_CONNECTION" >>`+sessions+"\n")
+	loginsAfter := func(disk int) int {
+		s.vm(fakeoned.CloneDisk(disk, image, 0))
+		s.clone(image, disk)
+		s.root("cmp", image.Source, device(disk))
+		return len(slices.Compact(slices.Sorted(strings.Lines(string(must(t, os.ReadFile, sessions))))))
+	}
+	killMaster := func() {
+		masters := processes(func(p process) bool { return strings.HasSuffix(p.argv[0], "[mux]") })
+		require.Len(t, masters, 1)
+		s.killAll(masters)
+		s.ended(masters[0].pid, time.Now().Add(patience))
+	}
+	first := loginsAfter(0)
+	assert.Equal(t, first, loginsAfter(1))
+
+	killMaster() // its socket stays
+	assert.Equal(t, first+1, loginsAfter(2))
+	assert.Equal(t, first+1, loginsAfter(3))
+	killMaster()
+
+	s.settings(nil, map[string]string{"STATE_DIR": testbed.Home + "/" + strings.Repeat("long", 25)}) // for a socket
+	assert.Greater(t, loginsAfter(4), first+1)
+	s.deleteHome()
+	assert.Empty(t, s.uncached(testbed.Group))
+}
+
+// cacheScenes are about the cached image of a file: it is made for the second disk of the file, or for the first of
+// several VMs; the next is copied from it, and it makes room for another disk.
 func cacheScenes(i sceneImages) []scene {
 	clone := func(ds, disk int) []string {
 		return verb("clone", "frontend:"+i.raw.Source, diskIn("node1", ds, disk), ofImage)
@@ -59,8 +104,13 @@ func cacheScenes(i sceneImages) []scene {
 		}
 	}
 	half := map[string]string{"CACHE_SPACE": "50"}
+	brief := map[string]string{"SSH_OPTIONS": "-o ControlPersist=1"} // the end of the shared connection is waited for
 	return []scene{
 		{name: "CLONE that leaves a cached image", before: func(s *site) { deployed(s, fakeoned.SystemDS, 1) }, argv: clone(fakeoned.SystemDS, 1), after: isThere(1)},
+		{name: "CLONE for the first of several VMs", cxmrc: brief, before: func(s *site) {
+			s.ofSeveral(i.raw)
+			deployed(s, fakeoned.SystemDS, 0)
+		}, argv: clone(fakeoned.SystemDS, 0), after: isThere(0)},
 		{name: "CLONE of a cached image", before: func(s *site) { deployed(s, fakeoned.SystemDS, 2) }, argv: clone(fakeoned.SystemDS, 2), after: isThere(2)},
 		{name: "MKIMAGE in the place of a cached image", cxmrc: half, ds: smallGroupDS, before: func(s *site) {
 			s.renewSmallGroup()
