@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"one-clvm/cxmrc"
 	"one-clvm/test/debian"
 	"one-clvm/test/fakeoned"
 	"one-clvm/test/testbed"
@@ -17,6 +18,9 @@ import (
 
 // fanned is how many VMs get a disk of one image file.
 const fanned = 20
+
+// sockets is how the names of those begin by which ssh shares connections.
+var sockets = cxmrc.Defaults(cxmrc.Driver).String("STATE_DIR") + "/ssh-"
 
 // fanOut: CLONE of one image file for many VMs, with each of them sent by the front-end, against the cached
 // image that the first one leaves on the SAN; one after the other, and four at a time. What the disk takes for the
@@ -78,7 +82,8 @@ func (b *bench) deployMany(ctx context.Context, image fakeoned.Image, atOnce int
 	return took, b.root(ctx, program, "reap", testbed.Group, "--cached")
 }
 
-// writeMany has as much written onto volumes that are there, by nodes that need not read it from the disk.
+// writeMany has as much written onto volumes that are there, by nodes that need not read it from the disk, over a
+// shared connection.
 func (b *bench) writeMany(ctx context.Context, atOnce int) (time.Duration, error) {
 	first := b.vm + 1
 	for range fanned {
@@ -87,7 +92,7 @@ func (b *bench) writeMany(ctx context.Context, atOnce int) (time.Duration, error
 		}
 	}
 	return b.forMany(ctx, first, atOnce, func(ctx context.Context, vm int) (testbed.Result, error) {
-		return b.machine.RunAsOneadmin(ctx, "/usr/bin/ssh", node, "sudo -n /usr/bin/dd if="+debian.Prepared()+" of="+diskOf(vm)+" bs=4M oflag=direct conv=fdatasync")
+		return b.machine.RunAsOneadmin(ctx, "/usr/bin/ssh", "-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-S", sockets+"dd", node, "sudo -n /usr/bin/dd if="+debian.Prepared()+" of="+diskOf(vm)+" bs=4M oflag=direct conv=fdatasync")
 	})
 }
 
@@ -117,5 +122,15 @@ func (b *bench) forMany(ctx context.Context, first, atOnce int, fill func(ctx co
 			return 0, err
 		}
 	}
-	return took, nil
+	return took, b.logOut(ctx)
+}
+
+// logOut ends the shared connections: no series begins with that of the last one.
+func (b *bench) logOut(ctx context.Context) error {
+	paths, err := filepath.Glob(sockets + "*")
+	for _, path := range paths {
+		_, exitErr := b.machine.RunAsOneadmin(ctx, "/usr/bin/ssh", "-S", path, "-O", "exit", node) // it may have ended by itself
+		err = errors.Join(err, exitErr)
+	}
+	return err
 }
