@@ -128,13 +128,14 @@ func (c *Client) dial(ctx context.Context, host Host) (*link, error) {
 	if err != nil {
 		return nil, errors.Join(err, childIn.Close(), in.Close())
 	}
-	for _, pipe := range []*os.File{in, out} {
-		widen(pipe.Fd())
-	}
+	widen(in.Fd())
+	widen(childOut.Fd()) // out would have no deadline after Fd
 	l := &link{in: in, out: out, done: make(chan error, 1)}
 	go func() {
 		_, err := c.Runner.Run(ctx, run.Cmd{Path: host.Argv[0], Args: host.Argv[1:], Stdin: childIn, Stdout: childOut})
 		_, _ = childIn.Close(), childOut.Close() // so that this end sees the end of the file
+		// The master of a shared ssh connection has the pipes, too, and keeps them while the node does not answer.
+		context.AfterFunc(ctx, func() { _ = out.SetReadDeadline(time.Now().Add(aliveInterval)) }) // it may be closed
 		l.done <- err
 	}()
 	return l, nil

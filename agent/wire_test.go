@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"one-clvm/cxmrc"
 	"one-clvm/internal/mkfs"
@@ -190,6 +191,22 @@ func TestSilentNode(t *testing.T) {
 	_, err := n.do(n.request(OpMonitor), Transfer{})
 	require.ErrorIs(t, err, ErrStalled)
 	assert.ErrorContains(t, err, "is not known")
+}
+
+// The master of a shared ssh connection keeps the pipes of one that was killed, until it gives the node up itself.
+func TestSilentNodeBehindASharedConnection(t *testing.T) {
+	n := newNode(t)
+	n.client.StallTimeout = time.Nanosecond
+	n.client.Runner = run.Func(func(ctx context.Context, c run.Cmd) (run.Result, error) {
+		pipe, _ := c.Stdout.(*os.File)
+		masters, err := unix.Dup(int(pipe.Fd()))
+		assert.NoError(t, err)
+		t.Cleanup(func() { assert.NoError(t, unix.Close(masters)) })
+		<-ctx.Done()
+		return run.Result{}, context.Cause(ctx)
+	})
+	_, err := n.do(n.request(OpMonitor), Transfer{})
+	require.ErrorIs(t, err, ErrStalled)
 }
 
 // slowly begins to write only after a sign of life is due, and lets others go first.
