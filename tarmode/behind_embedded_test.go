@@ -5,6 +5,7 @@ package tarmode
 import (
 	"bytes"
 	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -25,10 +26,36 @@ func TestUnpackLeavesPageCache(t *testing.T) {
 	_, err = Unpack(context.Background(), dir, bytes.NewReader(data), UnpackOptions{})
 	require.NoError(t, err)
 	require.NoError(t, dir.Close())
-	resident := command(t, "fincore", "--bytes", "--noheadings", "--output", "RES", filepath.Join(root, "large"))
-	cached, err := strconv.Atoi(strings.TrimSpace(resident))
+	assert.Less(t, resident(t, filepath.Join(root, "large")), 2*behindBytes)
+}
+
+// resident is how much of a file is in the page cache, bytes.
+func resident(t *testing.T, path string) int {
+	t.Helper()
+	cached, err := strconv.Atoi(strings.TrimSpace(command(t, "fincore", "--bytes", "--noheadings", "--output", "RES", path)))
 	require.NoError(t, err)
-	assert.Less(t, cached, 2*behindBytes)
+	return cached
+}
+
+// TestPackLeavesPageCache: a large file leaves it while it is read, and nothing of it is there afterwards.
+func TestPackLeavesPageCache(t *testing.T) {
+	const size = 16*dropEach + dropEach/2
+	root := mounted(t, "ext4", 512<<20)
+	large := filepath.Join(root, "large")
+	require.NoError(t, os.WriteFile(large, bytes.Repeat([]byte{1}, size), 0o600))
+	command(t, "sync", large)
+	dir, err := os.Open(root)
+	require.NoError(t, err)
+	defer dir.Close()
+	nearTheEnd := size
+	_, err = Pack(t.Context(), io.Discard, dir, PackOptions{Progress: func(read, _ int64) {
+		if read == size-dropEach {
+			nearTheEnd = resident(t, large)
+		}
+	}})
+	require.NoError(t, err)
+	assert.Less(t, nearTheEnd, size/2)
+	assert.Zero(t, resident(t, large))
 }
 
 // TestUnpackWaitsForEachFile: the disk is one that ends early, and syncfs of an old kernel.

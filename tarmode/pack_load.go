@@ -19,6 +19,7 @@ const (
 	loadFiles   = 16 // large or sparse ones, which stay open until they are written
 	maxExtents  = 64 << 10
 	wantedSoon  = 4 << 20 // bytes of a large file to be read before the writer asks
+	dropEach    = 4 << 20 // bytes of it that stay in the page cache behind the writer
 )
 
 // entry is one member of an archive that is being written.
@@ -208,8 +209,12 @@ func mergeExtents(extents []archive.Extent, gap int64) []archive.Extent {
 	return merged
 }
 
-// readExtents reads parts of a file, a buffer at a time.
+// readExtents reads parts of a file, a buffer at a time, and takes what it has read out of the page cache: the caches of
+// the VMs on the node stay as they are, and the same memory is used again.
 func readExtents(fd int, extents []archive.Extent, buf []byte, use func([]byte) error) error {
+	drop := func(end int64) { _ = unix.Fadvise(fd, 0, end, unix.FADV_DONTNEED) } // only a hint
+	defer drop(0)                                                                // all of it
+	cached := 0
 	for _, e := range extents {
 		for e.Length > 0 {
 			piece := buf[:min(e.Length, int64(len(buf)))]
@@ -221,6 +226,10 @@ func readExtents(fd int, extents []archive.Extent, buf []byte, use func([]byte) 
 			}
 			e.Offset += int64(len(piece))
 			e.Length -= int64(len(piece))
+			if cached += len(piece); cached >= dropEach {
+				drop(e.Offset)
+				cached = 0
+			}
 		}
 	}
 	return nil

@@ -147,7 +147,7 @@ func (s *savedImage) transfer(ctx context.Context) (agent.Transfer, error) {
 
 func (s *savedImage) receive(ctx context.Context, start agent.Start) (io.Writer, error) {
 	if !start.Extents {
-		return s.file, nil
+		return s.file.WriteBehind(), nil
 	}
 	r, w := io.Pipe()
 	s.stream, s.sparse = w, make(chan error, 1)

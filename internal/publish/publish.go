@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -80,6 +81,30 @@ func createNamed(path string) (*File, error) {
 	temp := filepath.Join(dir, prefix+strconv.FormatInt(time.Now().UnixNano(), 10)+suffix)
 	f, err := os.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o660)
 	return &File{File: f, path: path, temp: temp}, err
+}
+
+// WriteBehind is for who writes a large file from its beginning to its end. The disk works meanwhile, so that little is
+// left for Flush, and what it has leaves the page cache.
+func (u *File) WriteBehind() io.Writer { return &writeBehind{file: u.File} }
+
+// startEach is how much gathers before the disk is given it, bytes.
+const startEach = 8 << 20
+
+type writeBehind struct {
+	file             *os.File
+	started, written int64
+}
+
+// Write waits for no disk, and so leaves the errors of one to Flush.
+func (w *writeBehind) Write(p []byte) (int, error) {
+	n, err := w.file.Write(p)
+	if w.written += int64(n); w.written-w.started >= startEach {
+		fd := int(w.file.Fd())
+		_ = unix.SyncFileRange(fd, w.started, w.written-w.started, unix.SYNC_FILE_RANGE_WRITE) // both are only hints
+		_ = unix.Fadvise(fd, 0, w.started, unix.FADV_DONTNEED)
+		w.started = w.written
+	}
+	return n, err
 }
 
 // Flush makes the content durable.
