@@ -316,10 +316,15 @@ func TestKillMatrix(t *testing.T) {
 			c.before(s)
 			events := s.traced(c)
 			assert.Empty(t, missed(events))
+			if slices.Contains(instants(events), instant{name: "local.kept"}) { // for a day: no later run writes that proof
+				s.cleared(c)
+				c.before(s)
+				events = s.traced(c)
+			}
 			for _, at := range instants(events) {
 				reached[at.name] = true
 				if elsewhere[at.name] != "" {
-					continue // the proof of local disks is kept for a day: only the first run of all has it
+					continue
 				}
 				for _, fault := range slices.Sorted(maps.Keys(faults)) {
 					cases = append(cases, killCase{c, at, fault})
