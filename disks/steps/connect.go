@@ -35,9 +35,12 @@ func (c Connection) Do(ctx context.Context, host string, q agent.Request, t agen
 	}
 	ciphers := c.fastCiphers(ctx, host)
 	if q.Cache != nil && q.Cache.Others {
-		res, err := c.Client.Do(ctx, c.host(host, slices.Concat(c.sharedConnection(host, q.Cache), ciphers)...), q, t)
-		if !errors.Is(err, agent.ErrUnreachable) {
-			return res, err
+		shared, err := c.sharedConnection(host, q.Cache)
+		if err == nil {
+			var res agent.Result
+			if res, err = c.Client.Do(ctx, c.host(host, slices.Concat(shared, ciphers)...), q, t); !errors.Is(err, agent.ErrUnreachable) {
+				return res, err
+			}
 		}
 		if c.Client.OnLog != nil {
 			c.Client.OnLog(agent.LogLine{Level: "info", Text: fmt.Sprintf("op %s: no connection is shared with the image's other disks: %v", q.Operation, err)})
@@ -78,12 +81,14 @@ var ownConnection = []string{"-o", "ControlPath=none"}
 // others a login would be a good part of the time. It stays for a minute, since OpenNebula's scheduler gives a host one
 // VM each time that it runs. ssh goes on alone where the socket is stale or its master has no more sessions, but ends
 // where it cannot make the socket (mux.c), or lacks ControlPersist (before OpenSSH 5.6).
-func (c Connection) sharedConnection(host string, cache *agent.Cache) []string {
+func (c Connection) sharedConnection(host string, cache *agent.Cache) ([]string, error) {
 	dir := c.Config.String("STATE_DIR")
-	_ = owner.MakeDir(dir, 0o700)                          // else ssh says that it has no place for the socket
+	if err := owner.MakeDir(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("STATE_DIR has no place for its socket: %w", err)
+	}
 	name := sha256.Sum256([]byte(host + " " + cache.File)) // a socket's path has room for 107 bytes
 	socket := filepath.Join(dir, fmt.Sprintf("ssh-%x", name[:8]))
-	return []string{"-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-S", socket}
+	return []string{"-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-S", socket}, nil
 }
 
 // fastCiphers has ssh prefer AES-GCM where processors have instructions for it: a large disk takes a fifth less
