@@ -147,16 +147,16 @@ func (s *savedImage) transfer(ctx context.Context) (agent.Transfer, error) {
 
 func (s *savedImage) receive(ctx context.Context, start agent.Start) (io.Writer, error) {
 	if !start.Extents {
-		return s.file.WriteBehind(), nil
+		return io.NewOffsetWriter(s.file.Uncached(), 0), nil
 	}
 	r, w := io.Pipe()
 	s.stream, s.sparse = w, make(chan error, 1)
-	target := s.file.File
+	target, extents := s.file.File, s.file.Uncached()
 	if s.qcow2 {
-		target = s.raw
+		target, extents = s.raw, s.raw // it is read again at once
 	}
 	go func() {
-		size, _, err := tarmode.ReceiveExtents(ctx, r, target, start.Size, func(int64) {})
+		size, _, err := tarmode.ReceiveExtents(ctx, r, extents, start.Size, func(int64) {})
 		if err == nil {
 			err = target.Truncate(size)
 		}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -83,26 +84,25 @@ func createNamed(path string) (*File, error) {
 	return &File{File: f, path: path, temp: temp}, err
 }
 
-// WriteBehind is for who writes a large file from its beginning to its end. The disk works meanwhile, so that little is
-// left for Flush, and what it has leaves the page cache.
-func (u *File) WriteBehind() io.Writer { return &writeBehind{file: u.File} }
+// Uncached is for who writes a large file from its beginning to its end, by any number of goroutines. The disk works
+// meanwhile, so that little is left for Flush, and what it has leaves the page cache.
+func (u *File) Uncached() io.WriterAt { return &uncached{file: u.File} }
 
 // startEach is how much gathers before the disk is given it, bytes.
 const startEach = 8 << 20
 
-type writeBehind struct {
-	file             *os.File
-	started, written int64
+type uncached struct {
+	file    *os.File
+	written atomic.Int64
 }
 
-// Write waits for no disk, and so leaves the errors of one to Flush.
-func (w *writeBehind) Write(p []byte) (int, error) {
-	n, err := w.file.Write(p)
-	if w.written += int64(n); w.written-w.started >= startEach {
+// WriteAt waits for no disk, and so leaves the errors of one to Flush.
+func (w *uncached) WriteAt(p []byte, off int64) (int, error) {
+	n, err := w.file.WriteAt(p, off)
+	if w.written.Add(int64(n))%startEach < int64(n) {
 		fd := int(w.file.Fd())
-		_ = unix.SyncFileRange(fd, w.started, w.written-w.started, unix.SYNC_FILE_RANGE_WRITE) // both are only hints
-		_ = unix.Fadvise(fd, 0, w.started, unix.FADV_DONTNEED)
-		w.started = w.written
+		_ = unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE)       // both are only hints
+		_ = unix.Fadvise(fd, 0, max(off-startEach, 1), unix.FADV_DONTNEED) // a length of 0 means all
 	}
 	return n, err
 }

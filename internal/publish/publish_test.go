@@ -1,10 +1,15 @@
 package publish
 
 import (
+	"bytes"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -43,6 +48,28 @@ func TestTwoAttemptsWithNamedFiles(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
 	assert.Len(t, entries, 1+len(others))
+}
+
+// What the disk has leaves the page cache while more is written, whatever holes are between.
+func TestUncached(t *testing.T) {
+	const parts, part, apart = 16, startEach / 2, 3 * startEach
+	dir, err := os.MkdirTemp("/var/tmp", "uncached") //nolint:usetesting // /tmp may be in memory
+	require.NoError(t, err)
+	defer os.RemoveAll(dir)
+	path, data := filepath.Join(dir, "image"), bytes.Repeat([]byte{1}, part)
+	require.NoError(t, Write(path, func(file *File) error {
+		to := file.Uncached()
+		for i := range int64(parts) {
+			_, err := to.WriteAt(data, i*apart)
+			require.NoError(t, errors.Join(err, file.Flush())) // a disk that keeps up
+		}
+		return nil
+	}))
+	said, err := exec.CommandContext(t.Context(), "fincore", "--bytes", "--noheadings", "--output", "RES", path).Output()
+	require.NoError(t, err)
+	cached, err := strconv.Atoi(strings.TrimSpace(string(said)))
+	require.NoError(t, err)
+	assert.LessOrEqual(t, cached, 2*startEach)
 }
 
 func TestWriteThatFails(t *testing.T) {
