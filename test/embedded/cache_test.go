@@ -60,7 +60,7 @@ func TestCachedImageTakesOneLogin(t *testing.T) {
 		return len(slices.Compact(slices.Sorted(strings.Lines(string(must(t, os.ReadFile, sessions))))))
 	}
 	killMaster := func() {
-		masters := processes(func(p process) bool { return strings.HasSuffix(p.argv[0], "[mux]") })
+		masters := processes(isMaster)
 		require.Len(t, masters, 1)
 		s.killAll(masters)
 		s.ended(masters[0].pid, time.Now().Add(patience))
@@ -74,7 +74,10 @@ func TestCachedImageTakesOneLogin(t *testing.T) {
 	killMaster()
 
 	s.settings(nil, map[string]string{"STATE_DIR": testbed.Home + "/" + strings.Repeat("long", 25)}) // for a socket
-	assert.Greater(t, loginsAfter(4), first+1)
+	own := loginsAfter(4)
+	assert.Greater(t, own, first+1)
+	s.settings(nil, map[string]string{"STATE_DIR": "/usr/one-clvm"}) // which oneadmin cannot make
+	assert.Greater(t, loginsAfter(5), own)
 	s.deleteHome()
 	assert.Empty(t, s.uncached(testbed.Group))
 }

@@ -194,9 +194,13 @@ var faults = map[string]func(s *site, verb *testbed.Process) bool{
 		return true
 	},
 	"lost connection": func(s *site, verb *testbed.Process) bool {
-		return s.killAll(processes(func(p process) bool { return p.parent == verb.PID() && filepath.Base(p.argv[0]) == "ssh" }))
+		return s.killAll(processes(isMaster)) ||
+			s.killAll(processes(func(p process) bool { return p.parent == verb.PID() && filepath.Base(p.argv[0]) == "ssh" }))
 	},
 }
+
+// isMaster tells the ssh that has a shared connection.
+func isMaster(p process) bool { return strings.HasSuffix(p.argv[0], "[mux]") }
 
 func killAgents(s *site, _ *testbed.Process) bool {
 	s.Helper()
