@@ -82,8 +82,15 @@ func (s *site) in(t *testing.T) *site {
 func (s *site) scrap() {
 	s.Helper()
 	require.NoError(s, os.RemoveAll(home))
-	s.root(program, "vg", "destroy", testbed.Group)
-	s.root(program, "vg", "create", testbed.Group, "--size", "1T")
+	for id := range moreDatastores {
+		require.NoError(s, os.RemoveAll(filepath.Join(testbed.DatastorePath(id), strconv.Itoa(vmID))))
+	}
+	for group, size := range map[string]string{testbed.Group: "1T", otherGroup: "1T", smallGroup: "64M"} {
+		if exists(filepath.Join(testbed.GroupsDirectory(), group)) {
+			s.root(program, "vg", "destroy", group)
+			s.root(program, "vg", "create", group, "--size", size)
+		}
+	}
 	if s.bystander != nil {
 		s.addBystander()
 	}
