@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -19,8 +21,8 @@ import (
 // fanned is how many VMs get a disk of one image file.
 const fanned = 20
 
-// sockets is how the names of those begin by which ssh shares connections.
-var sockets = cxmrc.Defaults(cxmrc.Driver).String("STATE_DIR") + "/ssh-"
+// stateDir has the sockets by which ssh shares connections.
+var stateDir = cxmrc.Defaults(cxmrc.Driver).String("STATE_DIR")
 
 // fanOut: CLONE of one image file for many VMs, with each of them sent by the front-end, against the cached
 // image that the first one leaves on the SAN; one after the other, and four at a time. What the disk takes for the
@@ -92,7 +94,7 @@ func (b *bench) writeMany(ctx context.Context, atOnce int) (time.Duration, error
 		}
 	}
 	return b.forMany(ctx, first, atOnce, func(ctx context.Context, vm int) (testbed.Result, error) {
-		return b.machine.RunAsOneadmin(ctx, "/usr/bin/ssh", "-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-S", sockets+"dd", node, "sudo -n /usr/bin/dd if="+debian.Prepared()+" of="+diskOf(vm)+" bs=4M oflag=direct conv=fdatasync")
+		return b.machine.RunAsOneadmin(ctx, "/usr/bin/ssh", "-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-S", stateDir+"/dd", node, "sudo -n /usr/bin/dd if="+debian.Prepared()+" of="+diskOf(vm)+" bs=4M oflag=direct conv=fdatasync")
 	})
 }
 
@@ -127,10 +129,12 @@ func (b *bench) forMany(ctx context.Context, first, atOnce int, fill func(ctx co
 
 // logOut ends the shared connections: no series begins with that of the last one.
 func (b *bench) logOut(ctx context.Context) error {
-	paths, err := filepath.Glob(sockets + "*")
-	for _, path := range paths {
-		_, exitErr := b.machine.RunAsOneadmin(ctx, "/usr/bin/ssh", "-S", path, "-O", "exit", node) // it may have ended by itself
-		err = errors.Join(err, exitErr)
+	entries, err := os.ReadDir(stateDir)
+	for _, entry := range entries {
+		if entry.Type() == fs.ModeSocket {
+			_, exitErr := b.machine.RunAsOneadmin(ctx, "/usr/bin/ssh", "-S", filepath.Join(stateDir, entry.Name()), "-O", "exit", node) // it may have ended by itself
+			err = errors.Join(err, exitErr)
+		}
 	}
 	return err
 }
