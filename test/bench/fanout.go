@@ -130,6 +130,9 @@ func (b *bench) forMany(ctx context.Context, first, atOnce int, fill func(ctx co
 // logOut ends the shared connections: no series begins with that of the last one.
 func (b *bench) logOut(ctx context.Context) error {
 	entries, err := os.ReadDir(stateDir)
+	if errors.Is(err, fs.ErrNotExist) { // the first shared connection makes it
+		return nil
+	}
 	for _, entry := range entries {
 		if entry.Type() == fs.ModeSocket {
 			_, exitErr := b.machine.RunAsOneadmin(ctx, "/usr/bin/ssh", "-S", filepath.Join(stateDir, entry.Name()), "-O", "exit", node) // it may have ended by itself
