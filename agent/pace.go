@@ -16,8 +16,8 @@ type pace struct {
 	ready   bool      // the other end takes what it gets
 	plain   int64     // bytes in it, before they were compressed
 	writing time.Duration
-	bare    float64       // bytes in a second that got through before any were compressed
-	packed  float64       // and since they are, the latest ones counting most
+	bare    float64       // bytes in a second that got through as they are: the most of late
+	packed  float64       // and since they are compressed, the latest ones counting most
 	idle    time.Duration // idleTime at its beginning
 }
 
@@ -53,13 +53,13 @@ func (p *pace) sent(plain int, took time.Duration) {
 }
 
 // pays: it is begun while the link is busy and the processors have the time to spare for twice of what it took,
-// as data gets about half as large. It goes on while more gets through than did before. One interval does not
-// decide: the other end's disk may be flushing.
+// as data gets about half as large. It goes on while more gets through than did before. One interval tells neither
+// of the two: the other end's disk may be flushing.
 func (p *pace) pays(interval, spare time.Duration) bool {
 	through := float64(p.plain) / interval.Seconds()
 	switch {
 	case !p.compress.Load():
-		p.bare, p.packed = through, 0
+		p.bare, p.packed = max(through, p.bare*7/8), 0
 		return p.writing > interval/2 && spare.Seconds()*packerSpeed > 2*float64(p.plain)
 	case p.packed == 0:
 		p.packed = max(through, p.bare*5/4) // what had waited went first

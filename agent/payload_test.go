@@ -162,6 +162,32 @@ func TestPace(t *testing.T) {
 	assert.True(t, p.pays(paceInterval, half), "and no more")
 }
 
+// A moment in which the other end took nothing is not what a fast link is judged by; one that stays slow is.
+func TestPaceAfterAStall(t *testing.T) {
+	const mib = 1 << 20
+	p := pace{writing: paceInterval}
+	next := func(plain int64, spare time.Duration) bool {
+		p.plain = plain
+		p.compress.Store(p.pays(paceInterval, spare))
+		return p.compress.Load()
+	}
+	require.False(t, next(200*mib, 0))
+	require.True(t, next(mib, paceInterval))
+	for intervals := 0; next(120*mib, 0); intervals++ {
+		require.Less(t, intervals, 5, "less gets through than before the stall")
+	}
+
+	var last []bool
+	for range 100 {
+		plain := int64(25 * mib)
+		if p.compress.Load() {
+			plain *= 2
+		}
+		last = append(last, next(plain, paceInterval))
+	}
+	assert.NotContains(t, last[50:], false)
+}
+
 // /proc/uptime tells it in seconds, without the time that was waited for disks.
 func TestIdleTime(t *testing.T) {
 	text, err := os.ReadFile("/proc/uptime")
