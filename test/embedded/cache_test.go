@@ -110,7 +110,7 @@ func cacheScenes(i sceneImages) []scene {
 	brief := map[string]string{"SSH_OPTIONS": "-o ControlPersist=1"} // the end of the shared connection is waited for
 	return []scene{
 		{name: "CLONE that leaves a cached image", before: func(s *site) { deployed(s, fakeoned.SystemDS, 1) }, argv: clone(fakeoned.SystemDS, 1), after: isThere(1)},
-		{name: "CLONE for the first of several VMs", cxmrc: brief, before: func(s *site) {
+		{name: "CLONE for the first of several VMs", cxmrc: brief, shares: true, before: func(s *site) {
 			s.ofSeveral(i.raw)
 			deployed(s, fakeoned.SystemDS, 0)
 		}, argv: clone(fakeoned.SystemDS, 0), after: isThere(0)},

@@ -194,10 +194,13 @@ var faults = map[string]func(s *site, verb *testbed.Process) bool{
 		return true
 	},
 	"lost connection": func(s *site, verb *testbed.Process) bool {
-		return s.killAll(processes(isMaster)) ||
-			s.killAll(processes(func(p process) bool { return p.parent == verb.PID() && filepath.Base(p.argv[0]) == "ssh" }))
+		return s.killAll(processes(func(p process) bool { return p.parent == verb.PID() && filepath.Base(p.argv[0]) == "ssh" }))
 	},
+	lostMaster: func(s *site, _ *testbed.Process) bool { return s.killAll(processes(isMaster)) },
 }
+
+// lostMaster happens only to scenes that share a connection.
+const lostMaster = "SIGKILL of ssh's master"
 
 // isMaster tells the ssh that has a shared connection.
 func isMaster(p process) bool { return strings.HasSuffix(p.argv[0], "[mux]") }
@@ -331,7 +334,9 @@ func TestKillMatrix(t *testing.T) {
 					continue
 				}
 				for _, fault := range slices.Sorted(maps.Keys(faults)) {
-					cases = append(cases, killCase{c, at, fault})
+					if fault != lostMaster || c.shares {
+						cases = append(cases, killCase{c, at, fault})
+					}
 				}
 			}
 			s.cleared(c)

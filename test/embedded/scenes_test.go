@@ -29,6 +29,7 @@ type scene struct {
 	stdin  func(*site) string
 	after  func(*site) // how it is when it has succeeded
 	ds     int         // the system datastore that the VM is in at the end; 0 is the usual one
+	shares bool        // its ssh connection
 }
 
 // The scenes' images are 16 MiB, their disks 32: a file system fits, and little is written.
