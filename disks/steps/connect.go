@@ -35,12 +35,9 @@ func (c Connection) Do(ctx context.Context, host string, q agent.Request, t agen
 	}
 	ciphers := c.fastCiphers(ctx, host)
 	if q.Cache != nil && q.Cache.Others {
-		shared, err := c.sharedConnection(host, q.Cache)
-		if err == nil {
-			var res agent.Result
-			if res, err = c.Client.Do(ctx, c.host(host, slices.Concat(shared, ciphers)...), q, t); !errors.Is(err, agent.ErrUnreachable) {
-				return res, err
-			}
+		res, err := c.share(ctx, host, ciphers, q, t)
+		if !errors.Is(err, agent.ErrUnreachable) {
+			return res, err
 		}
 		if c.Client.OnLog != nil {
 			c.Client.OnLog(agent.LogLine{Level: "info", Text: fmt.Sprintf("op %s: no connection is shared with the image's other disks: %v", q.Operation, err)})
@@ -77,18 +74,20 @@ func turnedAway(err error) bool {
 // left (ControlPath in its configuration): all disks for a node would go through one process, and by its cipher.
 var ownConnection = []string{"-o", "ControlPath=none"}
 
-// sharedConnection is for the disks that a node makes of one cached image: one of them has data to send, and for the
+// share is for the disks that a node makes of one cached image: one of them has data to send, and for the
 // others a login would be a good part of the time. It stays for a minute, since OpenNebula's scheduler gives a host one
 // VM each time that it runs. ssh goes on alone where the socket is stale or its master has no more sessions, but ends
 // where it cannot make the socket (mux.c), or lacks ControlPersist (before OpenSSH 5.6).
-func (c Connection) sharedConnection(host string, cache *agent.Cache) ([]string, error) {
+// agent.ErrUnreachable: nothing has begun, and a connection of its own may do.
+func (c Connection) share(ctx context.Context, host string, options []string, q agent.Request, t agent.Transfer) (agent.Result, error) {
 	dir := c.Config.String("STATE_DIR")
 	if err := owner.MakeDir(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("STATE_DIR has no place for its socket: %w", err)
+		return agent.Result{}, fmt.Errorf("%w: ssh has no place for its socket: %w; set STATE_DIR to a directory that this user may write", agent.ErrUnreachable, err)
 	}
-	name := sha256.Sum256([]byte(host + " " + cache.File)) // a socket's path has room for 107 bytes
+	name := sha256.Sum256([]byte(host + " " + q.Cache.File)) // a socket's path has room for 107 bytes
 	socket := filepath.Join(dir, fmt.Sprintf("ssh-%x", name[:8]))
-	return []string{"-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-S", socket}, nil
+	shared := []string{"-o", "ControlMaster=auto", "-o", "ControlPersist=60", "-S", socket}
+	return c.Client.Do(ctx, c.host(host, slices.Concat(shared, options)...), q, t)
 }
 
 // fastCiphers has ssh prefer AES-GCM where processors have instructions for it: a large disk takes a fifth less
