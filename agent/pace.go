@@ -53,8 +53,8 @@ func (p *pace) sent(plain int, took time.Duration) {
 }
 
 // pays: it is begun while the link is busy and the processors have the time to spare for twice of what it took,
-// as data gets about half as large. It goes on while more gets through than did before. One interval tells neither
-// of the two: the other end's disk may be flushing.
+// as data gets about half as large. It goes on while more gets through than did before. Neither rate is that of one
+// interval alone: the other end's disk may be flushing.
 func (p *pace) pays(interval, spare time.Duration) bool {
 	through := float64(p.plain) / interval.Seconds()
 	switch {
