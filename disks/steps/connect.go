@@ -36,7 +36,7 @@ func (c Connection) Do(ctx context.Context, host string, q agent.Request, t agen
 	ciphers := c.fastCiphers(ctx, host)
 	if q.Cache != nil && q.Cache.Others {
 		res, err := c.share(ctx, host, ciphers, q, t)
-		if !errors.Is(err, agent.ErrUnreachable) {
+		if !errors.Is(err, errNoSocket) && !errors.Is(err, agent.ErrUnreachable) {
 			return res, err
 		}
 		if c.Client.OnLog != nil {
@@ -74,15 +74,17 @@ func turnedAway(err error) bool {
 // left (ControlPath in its configuration): all disks for a node would go through one process, and by its cipher.
 var ownConnection = []string{"-o", "ControlPath=none"}
 
+var errNoSocket = errors.New("ssh has no place for its socket")
+
 // share is for the disks that a node makes of one cached image: one of them has data to send, and for the
 // others a login would be a good part of the time. It stays for a minute, since OpenNebula's scheduler gives a host one
 // VM each time that it runs. ssh goes on alone where the socket is stale or its master has no more sessions, but ends
 // where it cannot make the socket (mux.c), or lacks ControlPersist (before OpenSSH 5.6).
-// agent.ErrUnreachable: nothing has begun, and a connection of its own may do.
+// errNoSocket, agent.ErrUnreachable: nothing has begun, and a connection of its own may do.
 func (c Connection) share(ctx context.Context, host string, options []string, q agent.Request, t agent.Transfer) (agent.Result, error) {
 	dir := c.Config.String("STATE_DIR")
 	if err := owner.MakeDir(dir, 0o700); err != nil {
-		return agent.Result{}, fmt.Errorf("%w: ssh has no place for its socket: %w; set STATE_DIR to a directory that this user may write", agent.ErrUnreachable, err)
+		return agent.Result{}, fmt.Errorf("%w: %w; set STATE_DIR to a directory that this user may write", errNoSocket, err)
 	}
 	name := sha256.Sum256([]byte(host + " " + q.Cache.File)) // a socket's path has room for 107 bytes
 	socket := filepath.Join(dir, fmt.Sprintf("ssh-%x", name[:8]))

@@ -53,9 +53,10 @@ func TestCachedImageTakesOneLogin(t *testing.T) {
 	s.ofSeveral(image)
 	sessions := testbed.Home + "/sessions"
 	s.replaced(testbed.Home+"/.ssh/rc", `echo "$SSH_CONNECTION" >>`+sessions+"\n")
+	var log string
 	loginsAfter := func(disk int) int {
 		s.vm(fakeoned.CloneDisk(disk, image, 0))
-		s.clone(image, disk)
+		log = s.clone(image, disk).Stderr
 		s.root("cmp", image.Source, device(disk))
 		return len(slices.Compact(slices.Sorted(strings.Lines(string(must(t, os.ReadFile, sessions))))))
 	}
@@ -78,6 +79,7 @@ func TestCachedImageTakesOneLogin(t *testing.T) {
 	assert.Greater(t, own, first+1)
 	s.settings(nil, map[string]string{"STATE_DIR": "/usr/one-clvm"}) // which oneadmin cannot make
 	assert.Greater(t, loginsAfter(5), own)
+	assert.Regexp(t, "other disks: ssh has no place for its socket: .*/usr/one-clvm.*; set STATE_DIR", log)
 	s.deleteHome()
 	assert.Empty(t, s.uncached(testbed.Group))
 }

@@ -215,10 +215,11 @@ func messages(stderr string) []string {
 }
 
 // clone deploys an image as a disk and looks at what every deployed disk has.
-func (s *site) clone(image fakeoned.Image, disk int) {
+func (s *site) clone(image fakeoned.Image, disk int) testbed.Result {
 	s.Helper()
-	s.ok("clone", append([]string{"frontend:" + image.Source, at("node1", disk)}, ofImage...)...)
+	result := s.ok("clone", append([]string{"frontend:" + image.Source, at("node1", disk)}, ofImage...)...)
 	s.complete(disk, lvm.Exclusive)
+	return result
 }
 
 // complete: the disk's volume is there, finished, in that mode, and linked if it is active.
