@@ -367,18 +367,18 @@ func TestKillMatrix(t *testing.T) {
 	fmt.Printf("kill-matrix: %d cases, %d ok\n", happened, good)
 }
 
-// draw chooses cases, always the same: each failpoint once, and then any.
+// draw chooses cases, always the same: each failpoint and each fault once, and then any.
 func draw(cases []killCase, count int) []killCase {
 	shuffled := slices.Clone(cases)
 	rand.New(rand.NewPCG(matrixSeed, 0)).Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
 	seen := map[string]bool{}
 	var first, more []killCase
 	for _, c := range shuffled {
-		if seen[c.at.name] {
+		if seen[c.at.name] && seen[c.fault] {
 			more = append(more, c)
 			continue
 		}
-		seen[c.at.name] = true
+		seen[c.at.name], seen[c.fault] = true, true
 		first = append(first, c)
 	}
 	return append(first, more[:max(0, min(count-len(first), len(more)))]...)
