@@ -43,7 +43,7 @@ func (s *site) moreDatastores() {
 		s.oned.Put(fakeoned.Datastores, id, document)
 		require.NoError(s, os.MkdirAll(testbed.DatastorePath(id), 0o755))
 	}
-	s.root(program, "vg", "create", otherGroup, "--size", "1T")
+	s.root(program, "vg", "create", otherGroup, "--size", testbed.DefaultGroupSize)
 	s.Cleanup(func() {
 		s.root(program, "vg", "destroy", otherGroup)
 		for id := range moreDatastores {

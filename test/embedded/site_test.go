@@ -85,11 +85,14 @@ func (s *site) scrap() {
 	for id := range moreDatastores {
 		require.NoError(s, os.RemoveAll(filepath.Join(testbed.DatastorePath(id), strconv.Itoa(vmID))))
 	}
-	for group, size := range map[string]string{testbed.Group: "1T", otherGroup: "1T", smallGroup: "64M"} {
+	for _, group := range []string{testbed.Group, otherGroup} {
 		if exists(filepath.Join(testbed.GroupsDirectory(), group)) {
 			s.root(program, "vg", "destroy", group)
-			s.root(program, "vg", "create", group, "--size", size)
+			s.root(program, "vg", "create", group, "--size", testbed.DefaultGroupSize)
 		}
+	}
+	if exists(smallGroupDir()) {
+		s.renewSmallGroup()
 	}
 	if s.bystander != nil {
 		s.addBystander()

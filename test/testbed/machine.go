@@ -20,6 +20,9 @@ import (
 // Group is the volume group that a machine has.
 const Group = "vg-one"
 
+// DefaultGroupSize is its size, in LVM's syntax.
+const DefaultGroupSize = "1T"
+
 // Nodes are the hosts of a machine, as oned calls them. Both are the machine itself, over
 // ssh.
 var Nodes = []string{"node1", "node2"}
@@ -31,7 +34,7 @@ type Options struct {
 	Build   Build // "" is Plain; Main must have been asked for it
 	// VMM installs vmm-rhcs, with failpoints, and a libvirt that only notes what runs.
 	VMM bool
-	// GroupSize is the size of the volume group in LVM's syntax; "" is 1T, "-" makes no
+	// GroupSize is the size of the volume group in LVM's syntax; "" is DefaultGroupSize, "-" makes no
 	// volume group.
 	GroupSize string
 	// Agent holds more settings of agent.conf, or others than the machine's own.
@@ -189,7 +192,7 @@ func (m *Machine) startOned() (err error) {
 }
 
 func (m *Machine) createGroup(ctx context.Context) error {
-	size := cmp.Or(m.options.GroupSize, "1T")
+	size := cmp.Or(m.options.GroupSize, DefaultGroupSize)
 	if err := os.MkdirAll(GroupsDirectory(), 0o755); err != nil {
 		return err
 	}
