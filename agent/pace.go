@@ -18,6 +18,7 @@ type pace struct {
 	writing time.Duration
 	bare    float64       // bytes in a second that got through as they are: the most of late
 	packed  float64       // and since they are compressed, the latest ones counting most
+	age     int           // intervals since bare was measured
 	idle    time.Duration // idleTime at its beginning
 }
 
@@ -26,6 +27,9 @@ const (
 	tick = 10 * time.Millisecond
 	// paceInterval is how long is looked at each time.
 	paceInterval = 20 * tick
+	// maxAge is after how many compressed intervals one goes as it is, which costs a slow link 1 %: the link may have
+	// been shared when it was measured, or the other end stalled.
+	maxAge = 50
 	// packerSpeed is about how many bytes of a disk one processor compresses in a second.
 	packerSpeed = 600e6
 )
@@ -59,14 +63,15 @@ func (p *pace) pays(interval, spare time.Duration) bool {
 	through := float64(p.plain) / interval.Seconds()
 	switch {
 	case !p.compress.Load():
-		p.bare, p.packed = max(through, p.bare*7/8), 0
+		p.bare, p.packed, p.age = max(through, p.bare*7/8), 0, 0
 		return p.writing > interval/2 && spare.Seconds()*packerSpeed > 2*float64(p.plain)
 	case p.packed == 0:
 		p.packed = max(through, p.bare*5/4) // what had waited went first
 	default:
 		p.packed += (through - p.packed) / 4
 	}
-	return p.packed > p.bare
+	p.age++
+	return p.packed > p.bare && p.age < maxAge
 }
 
 // idleTime is how long all processors together had nothing to do since the machine started, by the first line of

@@ -162,7 +162,7 @@ func TestPace(t *testing.T) {
 	assert.True(t, p.pays(paceInterval, half), "and no more")
 }
 
-// A moment in which the other end took nothing is not what a fast link is judged by; one that stays slow is.
+// A moment in which the other end took nothing is not what a fast link is judged by.
 func TestPaceAfterAStall(t *testing.T) {
 	const mib = 1 << 20
 	p := pace{writing: paceInterval}
@@ -176,16 +176,42 @@ func TestPaceAfterAStall(t *testing.T) {
 	for intervals := 0; next(120*mib, 0); intervals++ {
 		require.Less(t, intervals, 5, "less gets through than before the stall")
 	}
+}
 
-	var last []bool
-	for range 100 {
-		plain := int64(25 * mib)
-		if p.compress.Load() {
-			plain *= 2
-		}
-		last = append(last, next(plain, paceInterval))
+// Whatever began the compression, a long payload travels in the way that the link takes more of.
+func TestPaceFollowsTheLink(t *testing.T) {
+	const mib = 1 << 20
+	type link struct {
+		bare, packed int64 // bytes in an interval
+		spare        time.Duration
 	}
-	assert.NotContains(t, last[50:], false)
+	slow, fast, stalled := link{25 * mib, 50 * mib, paceInterval}, link{200 * mib, 120 * mib, 0}, link{mib, mib, paceInterval}
+	for name, c := range map[string]struct {
+		first, then link
+		packed      float64 // share of the intervals
+	}{
+		"slow":                         {slow, slow, 1},
+		"others begin to use it":       {fast, slow, 1},
+		"others have ceased to use it": {slow, fast, 0},
+		"the node stalled at once":     {stalled, fast, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := pace{writing: paceInterval}
+			send := func(l link, intervals int) (packed int) {
+				for range intervals {
+					if p.plain = l.bare; p.compress.Load() {
+						p.plain = l.packed
+						packed++
+					}
+					p.compress.Store(p.pays(paceInterval, l.spare))
+				}
+				return packed
+			}
+			send(c.first, 1)
+			send(c.then, 100)
+			assert.InDelta(t, c.packed, float64(send(c.then, 1000))/1000, 0.025)
+		})
+	}
 }
 
 // /proc/uptime tells it in seconds, without the time that was waited for disks.
