@@ -3,6 +3,7 @@ package lvm2_test
 import (
 	"context"
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -200,10 +201,16 @@ func TestLocksThatAreNotListed(t *testing.T) {
 
 // A listing that lvmlockd has given up is short, and says so.
 func TestLocksOfAnUnfinishedListing(t *testing.T) {
-	for _, manager := range []string{lvmfake.LockDLM, lvmfake.LockSanlock} {
+	for manager, program := range map[string]string{lvmfake.LockDLM: "dlm_tool", lvmfake.LockSanlock: "sanlock"} {
 		c := newCluster(manager)
-		c.hostA.SetLooping(true)
+		c.hostA.SetLooping(math.MaxInt)
 		assert.Equal(t, lvm.Exclusive, c.create(t).Mode, manager)
+
+		c.hostA.SetLooping(1)
+		c.hostA.Inject(lvmfake.Fault{Program: program, Calls: -1, Status: 1, Stderr: "not permitted\n"})
+		volume, err := c.a.Volume(t.Context(), disk)
+		require.NoError(t, err, "the next listing is whole")
+		assert.Equal(t, lvm.Exclusive, volume.Mode, manager)
 	}
 }
 

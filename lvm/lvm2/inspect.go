@@ -190,7 +190,7 @@ var adopting = lazyregexp.New(`\s(--adopt[= ]|-A ?)1\b`)
 // readLocks: nobody answers where lvmlockd does not run, which is right without shared
 // groups. That is for others to judge.
 func (i *Inspection) readLocks(ctx context.Context, g *Group) error {
-	result, err := g.retry(ctx, run.Cmd{Path: lockctl, Args: []string{"-i"}})
+	listing, err := g.listing(ctx)
 	if ctx.Err() != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (i *Inspection) readLocks(ctx context.Context, g *Group) error {
 			continue
 		}
 		of := New(s.Name, g.runner, Options{})
-		held, err := of.listed(ctx, result.Stdout, s.LockManager)
+		held, err := of.listed(ctx, listing, s.LockManager)
 		if err == nil { // else its lockspace is not started
 			i.Lockspaces = append(i.Lockspaces, s.Name)
 			maps.Copy(i.Locks, held)

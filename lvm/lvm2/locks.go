@@ -55,8 +55,8 @@ const lockctl = "lvmlockctl"
 const mayBeCut = 256 << 10
 
 // unfinished is how lvmlockctl says, on standard output and with status 0, that lvmlockd has not come to the end of
-// its locks. That happens to short listings, too: 2.03.16 was seen to use up its room (-28, ENOSPC) on twelve volumes
-// that were made at once, probably by going round in a list that changed meanwhile.
+// its locks. That happens to short listings, too: dump_info (2.03.16 to 2.03.39) walks lists that another thread
+// changes, and 2.03.16 was seen to use up its room (-28, ENOSPC) with a few volumes.
 var unfinished = lazyregexp.New(`(?m)^result -\d+$`)
 
 // lockTable is the lock that this node holds on each volume, by the volume's UUID.
@@ -68,18 +68,29 @@ func (g *Group) locks(ctx context.Context, info lvm.GroupInfo) (lockTable, error
 	if !byLVMLockd(info.LockManager) {
 		return nil, nil
 	}
-	result, err := g.retry(ctx, run.Cmd{Path: lockctl, Args: []string{"-i"}})
+	listing, err := g.listing(ctx)
 	if ctx.Err() != nil {
 		return nil, err
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w; start lvmlockd on this node, then run vgchange --lockstart %s", ErrNoLockManager, err, g.name)
 	}
-	held, err := g.listed(ctx, result.Stdout, info.LockManager)
+	held, err := g.listed(ctx, listing, info.LockManager)
 	if err != nil {
 		return nil, fmt.Errorf("%w; run vgchange --lockstart %s", err, g.name)
 	}
 	return held, nil
+}
+
+// listing is what lvmlockctl -i prints. After an unfinished one the next is mostly whole, and dlm cannot be asked
+// instead on a node without debugfs.
+func (g *Group) listing(ctx context.Context) ([]byte, error) {
+	list := run.Cmd{Path: lockctl, Args: []string{"-i"}}
+	result, err := g.retry(ctx, list)
+	if err == nil && unfinished.MatchString(string(result.Stdout)) {
+		result, err = g.retry(ctx, list)
+	}
+	return result.Stdout, err
 }
 
 // listed are the locks in what lvmlockctl lists, or where that may be cut those that the lock manager keeps.

@@ -34,8 +34,8 @@ type Host struct {
 	scanLVs bool
 	frozen  bool
 	filter  string
-	former  int  // volumes that are gone, and that lvmlockd still lists
-	looping bool // it goes round in a list that has changed, and never comes to the volumes
+	former  int // volumes that are gone, and that lvmlockd still lists
+	looping int // listings in which it will go round in a list that has changed, and never come to the volumes
 
 	looksInside bool // of the call that runs
 	mutex       sync.Mutex
@@ -60,8 +60,8 @@ func (h *Host) SetVersion(version string) { h.locked(func() { h.version = versio
 // SetFormer has lvmlockd list so many volumes that are gone.
 func (h *Host) SetFormer(volumes int) { h.locked(func() { h.former = volumes }) }
 
-// SetLooping has lvmlockd use up the room of its listing before it comes to the volumes.
-func (h *Host) SetLooping(looping bool) { h.locked(func() { h.looping = looping }) }
+// SetLooping has lvmlockd use up the room of so many listings before it comes to the volumes.
+func (h *Host) SetLooping(listings int) { h.locked(func() { h.looping = listings }) }
 
 // SetLocking changes the state of lvmlockd.
 func (h *Host) SetLocking(state Locking) { h.locked(func() { h.locking = state }) }

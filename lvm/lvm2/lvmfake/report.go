@@ -249,7 +249,9 @@ func lvmlockctl(h *Host, out *reply, _ arguments) {
 		out.status = 255
 		return
 	}
-	if h.looping {
+	looping := h.looping > 0
+	if looping {
+		h.looping--
 		out.stdout.WriteString("result -28\n")
 	}
 	for _, g := range h.store.groups {
@@ -260,7 +262,7 @@ func lvmlockctl(h *Host, out *reply, _ arguments) {
 		for i := range min(h.former, mostListed) {
 			fmt.Fprintf(&out.stdout, "LK LV un fAkeLV-0000-1111-2222-3333-4444-%06d\n", i)
 		}
-		if h.former >= mostListed || h.looping {
+		if h.former >= mostListed || looping {
 			return // and with status 0
 		}
 		for _, v := range g.volumes {
