@@ -188,10 +188,11 @@ func TestPaceFollowsTheLink(t *testing.T) {
 	slow, fast, stalled := link{25 * mib, 50 * mib, paceInterval}, link{200 * mib, 120 * mib, 0}, link{mib, mib, paceInterval}
 	for name, c := range map[string]struct {
 		first, then link
-		packed      float64 // share of the intervals
+		packed      int // of 510 intervals
 	}{
-		"slow":                         {slow, slow, 1},
-		"others begin to use it":       {fast, slow, 1},
+		"slow":                         {slow, slow, 500},
+		"others begin to use it":       {fast, slow, 500},
+		"it stays slow after a stall":  {stalled, slow, 500},
 		"others have ceased to use it": {slow, fast, 0},
 		"the node stalled at once":     {stalled, fast, 0},
 	} {
@@ -208,8 +209,8 @@ func TestPaceFollowsTheLink(t *testing.T) {
 				return packed
 			}
 			send(c.first, 1)
-			send(c.then, 100)
-			assert.InDelta(t, c.packed, float64(send(c.then, 1000))/1000, 0.025)
+			send(c.then, 52) // ten seconds, and the interval that is judged
+			assert.Equal(t, c.packed, send(c.then, 510))
 		})
 	}
 }
