@@ -74,7 +74,7 @@ func parseLockdump(output, resource string) dlmLocks {
 func (g *Group) keptByDLM(ctx context.Context) (lockTable, error) {
 	text, err := g.query(ctx, "dlm_tool", "lockdump", "-M", "lvm_"+g.name)
 	if err != nil {
-		return nil, fmt.Errorf("%w; dlm_tool reads /sys/kernel/debug, where debugfs is to be mounted", err)
+		return nil, fmt.Errorf("%w; run mount -t debugfs none /sys/kernel/debug unless that is mounted", err)
 	}
 	held := lockTable{}
 	for line := range strings.Lines(text) {

@@ -195,7 +195,8 @@ func TestLocksThatAreNotListed(t *testing.T) {
 		c.hostA.Inject(lvmfake.Fault{Program: program, Status: 1, Stderr: "not permitted\n"})
 		_, err := c.a.Volume(t.Context(), disk)
 		require.ErrorIs(t, err, lvm2.ErrNoLockManager)
-		assert.ErrorContains(t, err, "not permitted")
+		require.ErrorContains(t, err, "not permitted")
+		assert.Equal(t, manager == lvmfake.LockDLM, strings.Contains(err.Error(), "run mount -t debugfs"), err)
 	}
 }
 
