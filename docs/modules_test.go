@@ -42,7 +42,7 @@ var why = map[string]string{
 	"github.com/rivo/uniseg":            "of go-runewidth",
 	"github.com/davecgh/go-spew":        "of testify",
 	"github.com/pmezard/go-difflib":     "what `setup` shows",
-	"gopkg.in/yaml.v3":                  "of testify",
+	"gopkg.in/yaml.v3":                  "the variables of the Ansible collection",
 }
 
 // module is what `go list` says of one.

@@ -34,15 +34,16 @@ func (s *site) configure(release, ssh string) {
 // machineInPath is what a link to a volume has of the machine that it was made on.
 var machineInPath = regexp.MustCompile(`^/var/lib/one-clvm/[^/]+/vg/`)
 
-// restored is a machine after a restart, with the SAN, the homes and the images of a release.
-func restored(t *testing.T, release string) *site {
+// restoreSAN returns a machine after a restart. It has the configuration of a release, and the
+// volume group and the datastores that keepSAN has packed into the directory samples.
+func restoreSAN(t *testing.T, release, samples string) *site {
 	t.Helper()
 	s := start(t, testbed.Options{GroupSize: "-"})
 	s.configure(release, "ssh")
 	require.NoError(t, os.MkdirAll(groupDirectory(), 0o755))
 	datastores := testbed.Home + "/datastores"
-	s.root("tar", "-xzf", release+"/san.tar.gz", "-C", groupDirectory())
-	s.root("tar", "-xzf", release+"/datastores.tar.gz", "-C", datastores)
+	s.root("tar", "-xzf", samples+"/san.tar.gz", "-C", groupDirectory())
+	s.root("tar", "-xzf", samples+"/datastores.tar.gz", "-C", datastores)
 	require.NoError(t, filepath.WalkDir(datastores, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.Type() != fs.ModeSymlink {
 			return err
@@ -53,6 +54,13 @@ func restored(t *testing.T, release string) *site {
 		s.root("chown", "-h", "oneadmin:", path)
 		return nil
 	}))
+	return s
+}
+
+// restored is a machine after a restart, with the SAN, the homes and the images of a release.
+func restored(t *testing.T, release string) *site {
+	t.Helper()
+	s := restoreSAN(t, release, release)
 	saved, err := os.ReadFile(release + "/image-9.xml")
 	require.NoError(t, err)
 	s.machine.Oned.Put(fakeoned.Images, savedImage, string(saved))
@@ -72,13 +80,29 @@ func TestDisksOfReleases(t *testing.T) {
 			s.reap()
 			s.imagesAreUsed()
 			s.othersAreUsed()
-			_, ended := life()
-			for _, call := range ended {
-				s.call(call)
-			}
+			s.revertAndEnd()
 			s.call(fmt.Sprintf("datastore/rm %d", copiedImage))
 			assert.Equal(t, "[]\n", s.root(program, "volumes", "--json"))
 		})
+	}
+}
+
+// revertAndEnd overwrites the two disks of VM 42 that have a snapshot, checks that SNAP_REVERT restores
+// their content, and runs the remaining calls of the VM's life.
+func (s *site) revertAndEnd() {
+	s.Helper()
+	s.overwriteVolume(imageVolume(sanImage))
+	s.call(fmt.Sprintf("tm/snap_revert %s 0 %d 100", diskOf("node1", vmID, 1), vmID))
+	s.assertVolume(imageVolume(sanImage), userDiskContent())
+
+	// The release has not written to disk 0 since it took the snapshot.
+	want := s.overwriteVolume(diskVolume(vmID, 0))
+	_, ended := life()
+	require.Contains(s, ended[0], "snap_revert")
+	s.call(ended[0])
+	s.assertVolume(diskVolume(vmID, 0), want)
+	for _, call := range ended[1:] {
+		s.call(call)
 	}
 }
 
@@ -102,9 +126,7 @@ func (s *site) imagesAreUsed() {
 	}
 	s.hasGuest(newVM, 0)
 	s.hasGuest(newVM, 2)
-	content, err := os.ReadFile(homeOf(newVM) + "/disk.1")
-	require.NoError(s, err)
-	assert.Contains(s, string(content), "disk of a user")
+	s.assertVolume(diskVolume(newVM, 1), userDiskContent())
 	s.ends(newVM)
 }
 

@@ -83,9 +83,14 @@ func start(t *testing.T, options testbed.Options) *site {
 		adoptedVM: {fakeoned.VolatileDisk(0, "", 4)},
 		newVM:     {clone, fakeoned.CloneDisk(1, images[copiedImage], 0), fakeoned.CloneDisk(2, images[savedImage], 0)},
 	} {
-		machine.Oned.Put(fakeoned.VMs, id, fakeoned.VM{ID: id, Name: fmt.Sprintf("vm-%d", id), Host: "node1", LCMState: 3, Disks: disks}.Document())
+		machine.Oned.Put(fakeoned.VMs, id, describeVM(id, disks...))
 	}
 	return s
+}
+
+// describeVM returns the VM XML of a VM that runs on node1.
+func describeVM(id int, disks ...fakeoned.Disk) string {
+	return fakeoned.VM{ID: id, Name: fmt.Sprintf("vm-%d", id), Host: "node1", LCMState: 3, Disks: disks}.Document()
 }
 
 // fileOf is where an image is that is a file.
@@ -99,10 +104,15 @@ func (s *site) makeFiles() {
 	tree := s.TempDir()
 	require.NoError(s, os.WriteFile(tree+"/hostname", []byte("guest\n"), 0o644))
 	s.root("tar", "-czf", fileOf(tarImage), "-C", tree, ".")
+	require.NoError(s, os.MkdirAll(filepath.Dir(userDisk), 0o755))
+	require.NoError(s, os.WriteFile(userDisk, userDiskContent(), 0o644))
+}
+
+// userDiskContent returns the content of userDisk.
+func userDiskContent() []byte {
 	disk := make([]byte, 8<<20)
 	copy(disk[1<<20:], "disk of a user")
-	require.NoError(s, os.MkdirAll(filepath.Dir(userDisk), 0o755))
-	require.NoError(s, os.WriteFile(userDisk, disk, 0o644))
+	return disk
 }
 
 // userDisk becomes an image on the SAN.
@@ -162,6 +172,8 @@ func (s *site) command(call string) testbed.Command {
 		vm, err := strconv.Atoi(words[4])
 		require.NoError(s, err)
 		document = s.machine.Oned.Document(fakeoned.VMs, vm)
+	case "tm/prebackup", "tm/postbackup": // oned does not encode their input
+		return testbed.Command{Argv: append([]string{path}, words[1:]...), Stdin: s.machine.Oned.Document(fakeoned.VMs, backupVM)}
 	}
 	return testbed.Command{Argv: append([]string{path}, words[1:]...), Stdin: base64.StdEncoding.EncodeToString([]byte(document)) + "\n"}
 }

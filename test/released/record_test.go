@@ -102,7 +102,7 @@ func TestRecordDisks(t *testing.T) {
 	}
 	s.deploy()
 	s.makeOthers()
-	s.keepSAN()
+	s.keepSAN(sample(""))
 	require.NoError(t, os.WriteFile(sample("statuses.txt"), []byte(s.statuses(people)), 0o644))
 	document := s.machine.Oned.Document(fakeoned.Images, savedImage)
 	require.NoError(t, os.WriteFile(sample("image-9.xml"), []byte(document), 0o644))
@@ -121,6 +121,10 @@ func keepSurface(t *testing.T, programs string) {
 	lines, err := surface(programs, programs+"/tree")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(sample("surface.txt"), []byte(strings.Join(lines, "\n")+"\n"), 0o644))
+	if !isFirst(release) {
+		collection := describeCollection(t, programs+"/tree")
+		require.NoError(t, os.WriteFile(sample("ansible.txt"), []byte(strings.Join(collection, "\n")+"\n"), 0o644))
+	}
 	for _, file := range []string{"cxmrc", "agent.conf", "hook.conf"} {
 		text, err := os.ReadFile(filepath.Join(programs, "tree/cxmrc", file+".example"))
 		require.NoError(t, err)
@@ -157,11 +161,15 @@ func (s *site) makeOthers() {
 	s.machine.Oned.Put(fakeoned.Datastores, fakeoned.ImageDS, fakeoned.ImageDatastore(nil))
 
 	s.call(fmt.Sprintf("tm/mkimage 4 raw %s %d 101", diskOf("node1", adoptedVM, 0), adoptedVM))
+	// Releases after the first refuse to release a disk that was deployed with their own driver.
+	native := s.machine.Oned.Document(fakeoned.VMs, adoptedVM)
+	s.machine.Oned.Put(fakeoned.VMs, adoptedVM, strings.ReplaceAll(native, "<TM_MAD><![CDATA[clvm]]>", "<TM_MAD><![CDATA[fs_lvm]]>"))
 	for _, command := range []string{"release", "adopt"} {
 		result, err := s.machine.RunAsOneadmin(s.Context(), program, command, testbed.Group, "--vm", fmt.Sprint(adoptedVM), "--yes")
 		require.NoError(s, err)
 		require.Regexp(s, fmt.Sprintf("lv-one-%d-0: (released|adopted)", adoptedVM), result.Stdout)
 	}
+	s.machine.Oned.Put(fakeoned.VMs, adoptedVM, native)
 
 	s.killAt("create.filled", s.command(clone(brokenVM)))
 	s.call(clone(deletedVM))
@@ -188,12 +196,13 @@ func (s *site) killAt(instant string, command testbed.Command) {
 	require.NoError(s, os.RemoveAll(failpoints))
 }
 
-// keepSAN packs the volume group, and all homes and images.
-func (s *site) keepSAN() {
+// keepSAN packs the volume group and the datastores into directory.
+func (s *site) keepSAN(directory string) {
 	s.Helper()
+	require.NoError(s, os.MkdirAll(directory, 0o755))
 	s.root("sync")
-	s.root("tar", "--sparse", "--numeric-owner", "-czf", sample("san.tar.gz"), "-C", groupDirectory(), ".")
-	s.root("tar", "--sparse", "--numeric-owner", "-czf", sample("datastores.tar.gz"), "-C", filepath.Dir(testbed.DatastorePath(0)), ".")
+	s.root("tar", "--sparse", "--numeric-owner", "-czf", directory+"/san.tar.gz", "-C", groupDirectory(), ".")
+	s.root("tar", "--sparse", "--numeric-owner", "-czf", directory+"/datastores.tar.gz", "-C", filepath.Dir(testbed.DatastorePath(0)), ".")
 }
 
 // TestRecordHook keeps a spool with an event of each entrance, and what deliveries, reports and

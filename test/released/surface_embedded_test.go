@@ -27,6 +27,18 @@ func releases(t *testing.T) []string {
 	return all
 }
 
+// isFirst reports whether release is the first one, which had no incremental backups, no TPM states,
+// no cached images and no Ansible collection.
+func isFirst(release string) bool { return filepath.Base(release) == "a85ba33" }
+
+// releasesAfterFirst returns the sample directories of all releases except the first.
+func releasesAfterFirst(t *testing.T) []string {
+	t.Helper()
+	later := slices.DeleteFunc(releases(t), isFirst)
+	require.NotEmpty(t, later)
+	return later
+}
+
 // What people and oned could type, and configuration could say, is taken still, and means the same.
 func TestSurface(t *testing.T) {
 	programs := t.TempDir()
