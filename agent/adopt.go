@@ -135,7 +135,7 @@ var (
 	}
 	suiteKeys = []string{
 		lvm.TagVM, lvm.TagDisk, lvm.TagDS, lvm.TagImage, lvm.TagFSType, lvm.TagFile, lvm.TagOp, lvm.TagSince, lvm.TagMigrating, lvm.TagSnapshot, lvm.TagParent,
-		lvm.TagClone, lvm.TagWiper, lvm.TagWiped, lvm.TagData, lvm.TagReverting, lvm.TagUnzeroed, tagSaved,
+		lvm.TagClone, lvm.TagWiper, lvm.TagWiped, lvm.TagData, lvm.TagReverting, lvm.TagUnzeroed, lvm.TagUnlinked, tagSaved,
 	}
 )
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -47,7 +48,7 @@ func TestExtend(t *testing.T) {
 
 func TestExtendGoesOnAfterACrash(t *testing.T) {
 	n := newNode(t)
-	n.group.put(t, "lv-one-42-0", "", "one", "vm=42", "disk=0", "ds=101", fmt.Sprintf("unzeroed=%d", extent))
+	n.group.put(t, "lv-one-42-0", "", "one", "vm=42", "disk=0", "ds=101", fmt.Sprintf("unzeroed=%d", extent), lvm.KeyTag(lvm.TagUnlinked, 2*extent))
 	v := n.group.volumes["lv-one-42-0"]
 	v.Size, v.Mode = 2*extent, lvm.Off
 	require.NoError(t, os.WriteFile(v.Path, bytes.Repeat([]byte("x"), 2*extent), 0o600))
@@ -65,7 +66,8 @@ func TestExtendGoesOnAfterACrash(t *testing.T) {
 // halfExtended makes a volume one whose RESIZE was cut off: old bytes from an extent on.
 func (n *node) halfExtended(name string) {
 	v := n.group.volumes[name]
-	v.Size, v.Tags = 2*extent, v.Tags.With(fmt.Sprintf("unzeroed=%d", extent))
+	v.Size, v.Tags = 2*extent, v.Tags.With(fmt.Sprintf("unzeroed=%d", extent), lvm.KeyTag(lvm.TagUnlinked, 2*extent))
+	require.NoError(n, os.RemoveAll(filepath.Join(n.base, "101/42/disk.0")))
 	require.NoError(n, os.WriteFile(v.Path, bytes.Repeat([]byte("x"), 2*extent), 0o600))
 }
 
@@ -214,7 +216,7 @@ func TestCleanSpaceIsNotThatOfOldVolumes(t *testing.T) {
 		require.NoError(t, errors.Join(err, f.Close()))
 		return v.Path
 	}
-	grown := dirty(disk0, extent, "one", "vm=42", "disk=0", "ds=101", fmt.Sprintf("unzeroed=%d", extent))
+	grown := dirty(disk0, extent, "one", "vm=42", "disk=0", "ds=101", fmt.Sprintf("unzeroed=%d", extent), lvm.KeyTag(lvm.TagUnlinked, size))
 	q := n.request(OpExtend)
 	q.Size = size
 	_, err := n.do(q, Transfer{})
@@ -248,7 +250,7 @@ func TestSpaceIsNotCleanBecauseTheRestIs(t *testing.T) {
 // A start that the cluster ends before all of the new space is zero gets further the next time.
 func TestZeroingOfNewSpaceGoesOn(t *testing.T) {
 	n := newNode(t)
-	n.group.put(t, disk0, "", "one", "vm=42", "disk=0", "ds=101", fmt.Sprintf("unzeroed=%d", extent))
+	n.group.put(t, disk0, "", "one", "vm=42", "disk=0", "ds=101", fmt.Sprintf("unzeroed=%d", extent), fmt.Sprintf("unlinked=%d", int64(5*zeroSlice)))
 	v := n.group.volumes[disk0]
 	v.Size = 5 * zeroSlice
 	require.NoError(t, os.Truncate(v.Path, v.Size))
@@ -319,7 +321,7 @@ func TestOthersEndAnExtension(t *testing.T) {
 		zero bool
 	}{{OpActivate, false, true}, {OpSave, false, true}, {OpSnapshot, false, true}, {OpDigest, false, true}, {OpActivate, true, false}} {
 		n := newNode(t)
-		n.group.put(t, disk0, "", "one", "vm=42", "disk=0", "ds=101", fmt.Sprintf("unzeroed=%d", extent), "parked")
+		n.group.put(t, disk0, "", "one", "vm=42", "disk=0", "ds=101", fmt.Sprintf("unzeroed=%d", extent), lvm.KeyTag(lvm.TagUnlinked, 2*extent), "parked")
 		v := n.group.volumes[disk0]
 		v.Size = 2 * extent
 		require.NoError(t, os.WriteFile(v.Path, bytes.Repeat([]byte("x"), 2*extent), 0o600))
@@ -336,5 +338,126 @@ func TestOthersEndAnExtension(t *testing.T) {
 		assert.Equal(t, c.zero, len(bytes.Trim(content[extent:], "\x00")) == 0, c.op)
 		assert.Equal(t, c.zero, v.Tags.Get(lvm.TagUnzeroed) == "", c.op)
 		assert.Equal(t, byte('x'), content[extent-1])
+	}
+}
+
+const (
+	oldSecret = "another tenant's secret"
+	guestData = "what the guest wrote"
+)
+
+func writeAt(t *testing.T, path, text string, offset int64) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = f.WriteAt([]byte(text), offset)
+	require.NoError(t, errors.Join(err, f.Close()))
+}
+
+func readDisk(t *testing.T, path string) string {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(content)
+}
+
+// interruptResize deploys a disk and fails its RESIZE after LVM has added extents that hold oldSecret.
+// It returns the request and the path that a hypervisor opens.
+func (n *node) interruptResize() (resize Request, link string) {
+	n.group.put(n.T, disk0, "", "one", "vm=42", "disk=0", "ds=101")
+	activate := n.activation(lvm.Exclusive)
+	activate.Link = true
+	_, err := n.do(activate, Transfer{})
+	require.NoError(n, err)
+	n.group.after = func(op, name string) {
+		if op == "extend" {
+			writeAt(n.T, n.group.volumes[name].Path, oldSecret, extent+512)
+			n.group.fail["info"] = errors.New("interrupted")
+		}
+	}
+	n.group.tags = lvm.NewTags(lvm.TagClean) // makes RESIZE read the VG again before it zeroes
+	resize = n.request(OpExtend)
+	resize.Size = 2 * extent
+	_, err = n.do(resize, Transfer{})
+	require.ErrorContains(n, err, "interrupted")
+	n.group.fail, n.group.after = map[string]error{}, func(string, string) {}
+	require.Contains(n, readDisk(n.T, n.group.volumes[disk0].Path), oldSecret)
+	return resize, filepath.Join(n.base, "101/42/disk.0")
+}
+
+// The stock kvm driver starts a VM without calling the agent. The hypervisor only opens disk.N.
+func TestInterruptedResizeCannotBeStarted(t *testing.T) {
+	for name, finish := range map[string]func(n *node, resize Request) Request{
+		"RESIZE":      func(_ *node, resize Request) Request { return resize },
+		"activation":  func(n *node, _ Request) Request { return n.activation(lvm.Exclusive) },
+		"SNAP_CREATE": func(n *node, _ Request) Request { return n.ofSnapshot(OpSnapshot, 0) },
+	} {
+		n := newNode(t)
+		resize, link := n.interruptResize()
+		assert.NoFileExists(t, link, name)
+		_, err := n.do(finish(n, resize), Transfer{})
+		require.NoError(t, err, name)
+		assert.False(t, strings.Contains(readDisk(t, link), oldSecret), name)
+		assert.Empty(t, n.group.volumes[disk0].Tags.Of(lvm.TagUnzeroed, lvm.TagUnlinked), name)
+	}
+}
+
+// A VM that kept running has not seen the new space. Its link stays away until RESIZE is repeated.
+func TestInterruptedResizeOfRunningVM(t *testing.T) {
+	n := newNode(t)
+	resize, link := n.interruptResize()
+	n.group.open[disk0] = true
+	activate := n.activation(lvm.Exclusive)
+	activate.Link = true
+	_, err := n.do(activate, Transfer{})
+	require.NoError(t, err)
+	assert.NoFileExists(t, link)
+	_, err = n.do(resize, Transfer{})
+	require.NoError(t, err)
+	assert.False(t, strings.Contains(readDisk(t, link), oldSecret))
+}
+
+func TestFailedResizeRestoresLink(t *testing.T) {
+	n := newNode(t)
+	resize, link := n.interruptResize()
+	resize.Size = 1 << 50
+	_, err := n.do(resize, Transfer{})
+	require.ErrorIs(t, err, lvm.ErrNoSpace)
+	assert.False(t, strings.Contains(readDisk(t, link), oldSecret))
+	assert.Equal(t, lvm.NewTags("one", "vm=42", "disk=0", "ds=101"), n.group.volumes[disk0].Tags)
+}
+
+// A guest can have used the new space if an earlier release began the RESIZE, or if an operator restored the link.
+func TestResizeNeverZeroesGuestData(t *testing.T) {
+	for name, expose := range map[string]func(v *lvm.Volume, link string){
+		"earlier release": func(v *lvm.Volume, _ string) { v.Tags = v.Tags.Without(v.Tags.Of(lvm.TagUnlinked)...) },
+		"restored link": func(v *lvm.Volume, link string) {
+			require.NoError(t, errors.Join(os.RemoveAll(link), os.Symlink(v.Path, link)))
+		},
+	} {
+		n := newNode(t)
+		resize, link := n.interruptResize()
+		v := n.group.volumes[disk0]
+		expose(v, link)
+		writeAt(t, v.Path, strings.Repeat("\x00", len(oldSecret)), extent+512)
+		writeAt(t, v.Path, guestData, extent+1<<20+100)
+		for _, q := range []Request{resize, n.activation(lvm.Exclusive), n.ofSnapshot(OpSnapshot, 0), n.backupRequest(0)} {
+			_, err := n.do(q, sendBytes([]byte("<VM/>")))
+			assert.ErrorContains(t, err, "lvchange --deltag unzeroed=4194304 vg-one/lv-one-42-0", "%s: %s", name, q.Op)
+			assert.ErrorContains(t, err, "blkdiscard --zeroout --offset 4194304 "+v.Path, "%s: %s", name, q.Op)
+			require.True(t, strings.Contains(readDisk(t, v.Path), guestData), "%s: %s", name, q.Op)
+		}
+
+		kept := v.Tags
+		v.Tags = v.Tags.Without("unzeroed=4194304") // the operator keeps the data
+		_, err := n.do(resize, Transfer{})
+		require.NoError(t, err, name)
+		assert.True(t, strings.Contains(readDisk(t, link), guestData), name)
+
+		v.Tags = kept // the operator zeroes the space
+		writeAt(t, v.Path, strings.Repeat("\x00", extent), extent)
+		_, err = n.do(resize, Transfer{})
+		require.NoError(t, err, name)
+		assert.Equal(t, lvm.NewTags("one", "vm=42", "disk=0", "ds=101"), v.Tags, name)
 	}
 }

@@ -119,6 +119,9 @@ func (h *home) link(name, target string) error {
 
 func (c *session) diskLink() string { return "disk." + strconv.Itoa(c.req.Disk) }
 
+// linkName returns the name of the link to a disk in its VM directory.
+func linkName(disk lvm.Volume) string { return "disk." + disk.Tags.Get(lvm.TagDisk) }
+
 // hand gives a disk's device to its owner, and makes the link that the hypervisor opens.
 func (c *session) hand(h *home, disk lvm.Volume) error {
 	if h == nil {
@@ -138,7 +141,7 @@ func (c *session) relink(disk lvm.Volume) error {
 		return err
 	}
 	defer home.close()
-	name := "disk." + disk.Tags.Get(lvm.TagDisk)
+	name := linkName(disk)
 	target, err := home.dir.Readlink(name)
 	if err == nil && target == disk.Path {
 		return nil

@@ -86,8 +86,8 @@ func (c *session) findImage(ctx context.Context, g lvm.Group, image *Image, op s
 		return v, halfReverted(op, v)
 	case v.Tags.Has(lvm.TagReplacement):
 		return v, c.errorOf(image, op, errors.New("it was not restored to the end by the VM that used it in place: delete the image in OpenNebula, and make it from the backup (oneimage restore)"))
-	case v.Tags.Get(lvm.TagUnzeroed) != "" && c.req.Op != OpLink: // which zeroes it
-		return v, c.errorOf(image, op, fmt.Errorf("it was extended while a VM used it in place, and from byte %s on it may show old data: use it in place once more (LN zeroes that), or delete it and make it again", v.Tags.Get(lvm.TagUnzeroed)))
+	case v.Tags.Get(lvm.TagUnzeroed) != "" && c.req.Op != OpLink: // which finishes the RESIZE
+		return v, c.errorOf(image, op, fmt.Errorf("it was extended while a VM used it in place, and from byte %s on it may show old data: use it in place once more (LN checks that space), or delete it and make it again", v.Tags.Get(lvm.TagUnzeroed)))
 	}
 	return v, nil
 }

@@ -220,7 +220,7 @@ func (c *session) overwrite(ctx context.Context, g lvm.Group, home *home, volume
 		if err := c.removeSnapshotsOf(ctx, g, volumes, image); err != nil {
 			return err
 		}
-		stale := image.Tags.Of(tagSaved, lvm.TagData, lvm.TagUnzeroed)
+		stale := image.Tags.Of(tagSaved, lvm.TagData, lvm.TagUnzeroed, lvm.TagUnlinked)
 		if _, err := g.Tag(ctx, image.Name, lvm.NewTags(lvm.TagReplacement), stale); err != nil {
 			return err
 		}

@@ -58,6 +58,9 @@ const (
 	// TagUnzeroed is on a volume that was extended and whose new space, from this byte on, is not
 	// known to be zero yet.
 	TagUnzeroed = "unzeroed"
+	// TagUnlinked accompanies TagUnzeroed if RESIZE removes the link disk.N before it extends the volume.
+	// The value is the new size in bytes. Releases that kept the link did not set this tag.
+	TagUnlinked = "unlinked"
 )
 
 // Tags is a set of LVM tags, in LVM's order (sorted).

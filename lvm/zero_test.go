@@ -56,6 +56,21 @@ func TestZeroOfAnyRange(t *testing.T) {
 	}
 }
 
+func TestVerifyAllZeroFindsEveryByte(t *testing.T) {
+	const size, off, length = 4 << 20, 5000, 3<<20 + 77
+	f := dirtyFile(t, size)
+	_, err := lvm.Zero(t.Context(), f, off, length, lvm.ZeroWrite, nil)
+	require.NoError(t, err)
+	verify := func() error { return lvm.VerifyAllZero(t.Context(), f.Name(), off, length, func(int64) {}) }
+	require.NoError(t, verify())
+	for _, at := range []int64{off + length - 1, 1<<20 + 4096, 1<<20 + 4095, off} {
+		_, err := f.WriteAt([]byte{1}, at)
+		require.NoError(t, err)
+		require.ErrorIs(t, verify(), lvm.ErrNotZero)
+		assert.ErrorContains(t, verify(), fmt.Sprintf("byte %d is", at))
+	}
+}
+
 func TestWipeStopsAtDeviceEnd(t *testing.T) {
 	const size = 1 << 20
 	f := dirtyFile(t, size)

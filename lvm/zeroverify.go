@@ -1,6 +1,8 @@
 package lvm
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +19,7 @@ const (
 	defaultSamples = 64
 	sampleSize     = blockdev.Alignment
 	sampleMark     = 0xA5
+	verifyChunk    = 1 << 20
 )
 
 // VerifyZero reads blocks of 4 KiB from the medium, not from the page cache: the
@@ -27,6 +30,29 @@ func VerifyZero(f *os.File, off, length int64, samples int) error {
 		return fmt.Errorf("verify %d bytes of %s at %d: %w", length, f.Name(), off, err)
 	}
 	return checkSamples(f, pickSamples(off, length, samples))
+}
+
+// VerifyAllZero reads every byte of a range of the device at path from the medium. It returns ErrNotZero with
+// the first byte that is not zero. It calls progress with the offset that it has reached.
+func VerifyAllZero(ctx context.Context, path string, off, length int64, progress func(at int64)) error {
+	in, err := blockdev.Open(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	block := blockdev.Buffer(verifyChunk)
+	for at, end := off, off+length; at < end; {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		next := min(at-at%sampleSize+verifyChunk, end)
+		if err := checkSample(in, Span{at, next - at}, block); err != nil {
+			return fmt.Errorf("verify %s: %w", path, err)
+		}
+		at = next
+		progress(at)
+	}
+	return nil
 }
 
 // pickSamples chooses blocks of the range in ascending order: the first, the last, and
@@ -94,10 +120,10 @@ func checkSample(in *os.File, s Span, block []byte) error {
 	if start+int64(n) < s.Off+s.Length {
 		return fmt.Errorf("%w: read %d bytes at %d", io.ErrUnexpectedEOF, n, start)
 	}
-	for i, b := range block[s.Off-start:][:s.Length] {
-		if b != 0 {
-			return fmt.Errorf("%w: byte %d is %#x", ErrNotZero, s.Off+int64(i), b)
-		}
+	data := block[s.Off-start:][:s.Length]
+	if bytes.Count(data, []byte{0}) == len(data) { // much faster than the search below
+		return nil
 	}
-	return nil
+	i := slices.IndexFunc(data, func(b byte) bool { return b != 0 })
+	return fmt.Errorf("%w: byte %d is %#x", ErrNotZero, s.Off+int64(i), data[i])
 }

@@ -290,6 +290,17 @@ func TestDisksOfMovedVMs(t *testing.T) {
 	}
 }
 
+// A restored link would let a VM start with space that is not zero yet.
+func TestLinkOfInterruptedResizeStaysRemoved(t *testing.T) {
+	v := disk(42, 0, "unzeroed=4194304", "unlinked=8388608")
+	v.Size = 8 << 20
+	s := state(&active, in(lvm.Exclusive, v))
+	clear(s.Nodes[0].Report.Audit.Homes[0].Links)
+	found := s.Findings()
+	require.Len(t, found, 1)
+	assert.Equal(t, Half, found[0].Kind)
+}
+
 func TestDisksAndLinks(t *testing.T) {
 	second := disk(42, 0)
 	second.Name = "lv-one-42-0x"

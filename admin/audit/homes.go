@@ -21,7 +21,7 @@ func (s *State) links(volumes []Seen) []Finding {
 	for _, v := range volumes {
 		vm, known := s.VMs[id(v, lvm.TagVM)]
 		ds, disk := id(v, lvm.TagDS), id(v, lvm.TagDisk)
-		if !isDisk(v) || !known || !Settled(vm) || resting(vm) || v.Tags.Has(lvm.TagBuilding) || ds < 0 || disk < 0 {
+		if !isDisk(v) || !known || !Settled(vm) || resting(vm) || v.Tags.Has(lvm.TagBuilding) || agent.IsUnlinked(v.Volume) || ds < 0 || disk < 0 {
 			continue
 		}
 		for _, h := range v.Holders {

@@ -176,7 +176,7 @@ func (s *State) judgeImage(v Seen) (Finding, bool) {
 			Repair: fmt.Sprintf("delete image %d, and make it from the backup (oneimage restore)", image)}, true
 	case !lent && v.Tags.Get(lvm.TagUnzeroed) != "":
 		return Finding{Kind: Half, Object: s.object(v), Why: extended(v),
-			Repair: fmt.Sprintf("use image %d in place once (LN zeroes that), or delete it and make it again", image)}, true
+			Repair: fmt.Sprintf("use image %d in place once (LN checks that space), or delete it and make it again", image)}, true
 	case !lent:
 		return Finding{}, false
 	}
