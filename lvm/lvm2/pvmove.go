@@ -56,8 +56,11 @@ func (g *Group) empty(ctx context.Context, disk, node string, told func(string, 
 	}
 	switch {
 	case info.LockManager == managerNone: // LVM moves all volumes, and knows of no other node
-		return fmt.Errorf("it has no lock manager: type pvmove %s on one node, but only while no volume of the group is active on another one, and no verb runs; VMs there would go on writing to the old disk, and lose that", disk)
+		return fmt.Errorf("it has no lock manager: first run \"vgchange --deltag %s %s\", because pvmove frees extents without wiping them; then type pvmove %s on one node, but only while no volume of the group is active on another one, and no verb runs; VMs there would go on writing to the old disk, and lose that", lvm.TagClean, g.name, disk)
 	case !byLVMLockd(info.LockManager):
+		if _, err := g.tagGroup(ctx, nil, lvm.NewTags(lvm.TagClean)); err != nil { // pvmove frees extents without wiping them
+			return err
+		}
 		return fmt.Errorf("its lock manager is %s, and not lvmlockd: type pvmove %s on each node in turn, never on two at once", info.LockManager, disk)
 	}
 	path, err := g.retire(ctx, disk)
@@ -218,6 +221,9 @@ func (g *Group) moveOff(ctx context.Context, name, disk string, told func(string
 		v, err := before.find(name)
 		if err != nil {
 			return v, err
+		}
+		if v.Origin != "" && !v.Moving { // a snapshot has no lock of its own that would keep other nodes out
+			return v, fmt.Errorf("snapshots are not moved, because another node may be using them: delete this snapshot of %s (for a CLONE=snapshot disk, terminate its VM; for a backup, wait until it ends), then repeat the command", v.Origin)
 		}
 		if v.Mode == lvm.Shared {
 			return v, fmt.Errorf("%w: it is active shared, as the homes of VMs are, and LVM moves it only while one node has it: unmount it on all nodes, lvchange -an it there, and type this again", lvm.ErrNotExclusive)

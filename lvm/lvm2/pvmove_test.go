@@ -187,3 +187,31 @@ func typed(t *testing.T, on *lvmfake.Host, line string) {
 	_, err := on.Run(t.Context(), runLine(line))
 	require.NoError(t, err)
 }
+
+// A snapshot has no lock of its own, so LVM would move it while another node writes to it.
+func TestSnapshotsAreNeverMoved(t *testing.T) {
+	c := used(t)
+	const snapshot = "lv-one-1-0_s0"
+	_, err := c.a.Snapshot(t.Context(), lvm.SnapshotRequest{Name: snapshot, Origin: "lv-one-1-0"})
+	require.NoError(t, err)
+	for node, g := range map[string]*lvm2.Group{"a": c.a, "b": c.b} {
+		moved, err := emptied(t, g, node)
+		assert.NotContains(t, moved, snapshot)
+		assert.ErrorContains(t, err, snapshot+": snapshots are not moved")
+	}
+}
+
+// LVM's own pvmove frees extents without wiping them.
+func TestCleanTagGoesBeforeLVMsOwnPVMove(t *testing.T) {
+	_, err := emptied(t, newCluster(lvmfake.LockNone).a, "a")
+	assert.ErrorContains(t, err, "vgchange --deltag one-clvm-clean vg-one")
+
+	c := newCluster(lvmfake.LockCLVMD)
+	_, err = c.a.TagGroup(t.Context(), lvm.NewTags(lvm.TagClean), nil)
+	require.NoError(t, err)
+	_, err = emptied(t, c.a, "a")
+	require.ErrorContains(t, err, "pvmove "+oldDisk)
+	info, err := c.a.Info(t.Context())
+	require.NoError(t, err)
+	assert.Empty(t, info.Tags)
+}

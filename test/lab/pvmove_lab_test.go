@@ -60,11 +60,12 @@ func TestPVMove(t *testing.T) {
 	killed("pvmove.started", command[2:]...)
 	said, err := one.Output(t.Context(), command...)
 	require.ErrorContains(t, err, "move "+cluster.Group+"/"+large+": volume is locked by another node")
-	assert.Contains(t, said, snapshot+" has moved")
+	assert.ErrorContains(t, err, snapshot+": snapshots are not moved")
 	assert.Contains(t, said, off+" has moved")
 	assert.Equal(t, before, c.Output(t, one, sum...))
 	assert.True(t, s.volumes(one)[used].Open)
 	assert.Equal(t, lvm.Off, s.volumes(one)[off].Mode)
+	require.NoError(t, here.Remove(t.Context(), snapshot))
 
 	c.Output(t, two, "pvmove", "--background", "--name", large, cluster.GroupDevice)
 	_, err = there.Activate(t.Context(), large, lvm.Shared)
