@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -347,4 +348,43 @@ func TestReplacementIsNotReaped(t *testing.T) {
 	_, err = n.do(drop, Transfer{})
 	require.NoError(t, err)
 	assert.Equal(t, []string{disk0}, n.group.names(), "the VM's own verbs remove it")
+}
+
+// sendExtent sends a disk of one LVM extent that contains text at offset off.
+func sendExtent(off int64, text string) Transfer {
+	return Transfer{Send: func(w io.Writer) error {
+		out := tarmode.NewExtentWriter(w)
+		return errors.Join(out.WriteExtent(off, []byte(text)), out.Close(extent))
+	}}
+}
+
+func TestRestoreFromExtents(t *testing.T) {
+	n := snapshotted(t)
+	q := n.restoreRequest()
+	q.Content = ContentExtents
+	res, err := n.do(q, sendExtent(3, "data"))
+	require.NoError(t, err)
+	assert.EqualValues(t, len("data"), res.Content)
+	n.replaced()
+	assert.Equal(t, "\x00\x00\x00data", n.content(disk0))
+}
+
+// An agent that does not announce RestoresExtents receives the raw disk, which every release accepts.
+func TestRestoreWithAnOlderAgent(t *testing.T) {
+	n := snapshotted(t)
+	q := n.restoreRequest()
+	q.Content = ContentExtents
+	q, send := adaptToAgent(hello{}, q, sendExtent(3, "data").Send)
+	assert.Equal(t, ContentDisk, q.Content)
+	_, err := n.do(q, Transfer{Send: send})
+	require.NoError(t, err)
+	n.replaced()
+	assert.Equal(t, "\x00\x00\x00data", n.content(disk0))
+
+	_, send = adaptToAgent(hello{}, q, func(io.Writer) error { return io.ErrNoProgress })
+	assert.ErrorIs(t, send(io.Discard), io.ErrNoProgress, "a failed download")
+	closed, w := io.Pipe()
+	require.NoError(t, closed.CloseWithError(io.ErrShortWrite))
+	_, send = adaptToAgent(hello{}, q, sendExtent(3, "data").Send)
+	assert.ErrorIs(t, send(w), io.ErrShortWrite, "a lost connection")
 }

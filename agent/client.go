@@ -234,20 +234,22 @@ func (t *conversation) send(ctx context.Context, q Request) error {
 	if err := t.frames.greet(t.Version, t.packing); err != nil {
 		return err
 	}
+	sendPayload := t.transfer.Send
+	if q.dependsOnAgent() {
+		if !t.awaitWanted() { // without a cached image, the payload is wanted as soon as the agent has greeted
+			return nil
+		}
+		q, sendPayload = adaptToAgent(t.agent, q, sendPayload)
+	}
 	if err := t.frames.writeJSON(frameRequest, q); err != nil {
 		return err
 	}
 	go t.sayAlive(ctx)
-	if t.transfer.Send == nil {
-		return nil
-	}
-	select {
-	case <-t.wanted:
-	case <-t.over:
+	if t.transfer.Send == nil || !t.awaitWanted() {
 		return nil
 	}
 	w := newPayloadWriter(t.frames, t.agent, t.packing)
-	err := t.transfer.Send(w)
+	err := sendPayload(w)
 	if err == nil {
 		return w.close()
 	}
@@ -255,6 +257,16 @@ func (t *conversation) send(ctx context.Context, q Request) error {
 		return broken // the agent has said why, or is gone
 	}
 	return errors.Join(here(err), t.frames.write(frameAbort, []byte(err.Error())))
+}
+
+// awaitWanted waits until the agent wants the payload. It returns false if the conversation ends first.
+func (t *conversation) awaitWanted() bool {
+	select {
+	case <-t.wanted:
+		return true
+	case <-t.over:
+		return false
+	}
 }
 
 // sayAlive keeps the node from giving up on this end. A write may wait for a long

@@ -389,8 +389,8 @@ func (q *Request) validateBackup(*Config) error {
 	switch {
 	case q.Op == OpBackup && (q.Disk != AllDisks || len(q.Disks) == 0):
 		return fmt.Errorf("needs a list of disks")
-	case q.Op == OpRestore && (q.Content != ContentDisk || q.Mode != tarmode.RAW):
-		return fmt.Errorf("content %q of mode %q; only raw disks are restored", q.Content, q.Mode)
+	case q.Op == OpRestore && (q.Content != ContentDisk && q.Content != ContentExtents || q.Mode != tarmode.RAW):
+		return fmt.Errorf("invalid content %q with mode %q: only raw disks can be restored", q.Content, q.Mode)
 	}
 	if i := q.Increment; i != nil && (i.Number < 0 || i.Number > maxID || i.Image < NoImage || i.Newest < NoImage || i.Image > maxID || i.Newest > maxID || i.Number > 0 && i.Image == NoImage) {
 		return fmt.Errorf("increment %d of backup image %d", i.Number, i.Image)

@@ -63,6 +63,8 @@ type hello struct {
 	Asks bool `json:"asks,omitempty"`
 	// CRC: payloads to this end and from it have a CRC-32C instead of an SHA-256, if the other end says so, too.
 	CRC bool `json:"crc,omitempty"`
+	// RestoresExtents: this end accepts ContentExtents in OpRestore.
+	RestoresExtents bool `json:"restores_extents,omitempty"`
 }
 
 // frameWriter writes frames; its methods may be called from several goroutines.
@@ -110,7 +112,7 @@ func (f *frameWriter) greet(version string, packed Packing) error {
 	if err != nil {
 		return err
 	}
-	return f.writeJSON(frameHello, hello{Protocol: Protocol, Version: version, Packed: packed, MinLZ: true, Asks: true, CRC: true})
+	return f.writeJSON(frameHello, hello{Protocol: Protocol, Version: version, Packed: packed, MinLZ: true, Asks: true, CRC: true, RestoresExtents: true})
 }
 
 // frameReader reads frames; the payload it returns is valid until the next call. One that came compressed

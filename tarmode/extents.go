@@ -109,6 +109,26 @@ func ReceiveExtents(ctx context.Context, r io.Reader, dst io.WriterAt, limit int
 	return 0, written, cmp.Or(writes.Wait(), ctx.Err())
 }
 
+// ExpandExtents reads a stream of extents and writes the raw disk to w, with zeros between the extents.
+// It returns ErrTruncated or ErrCorrupt for an invalid stream.
+func ExpandExtents(w io.Writer, r io.Reader) error {
+	in := extentReader{r: r, limit: math.MaxInt64}
+	buf, zeros := make([]byte, maxExtent), make([]byte, maxExtent)
+	for {
+		written := in.end
+		off, data, err := in.next(buf)
+		for ; err == nil && written < off; written += maxExtent {
+			_, err = w.Write(zeros[:min(off-written, maxExtent)])
+		}
+		if err != nil || len(data) == 0 {
+			return err
+		}
+		if _, err := w.Write(data); err != nil {
+			return err
+		}
+	}
+}
+
 // extentBuffer is one that was written, or another: a disk that keeps up needs few.
 func extentBuffer(free <-chan []byte) []byte {
 	select {

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"testing/iotest"
@@ -301,4 +302,15 @@ func FuzzReceiveExtents(f *testing.F) {
 		assert.LessOrEqual(t, written, size)
 		assert.LessOrEqual(t, size, int64(limit))
 	})
+}
+
+func TestExpandExtents(t *testing.T) {
+	const gap = 2*maxExtent + 7
+	stream := slices.Concat(record(2, 3, "abc"), record(5, 1, "d"), record(6+gap, 1, "e"), record(10+gap, 0, ""))
+	var disk bytes.Buffer
+	require.NoError(t, ExpandExtents(&disk, bytes.NewReader(stream)))
+	assert.True(t, disk.String() == "\x00\x00abcd"+string(make([]byte, gap))+"e\x00\x00\x00")
+
+	assert.ErrorIs(t, ExpandExtents(io.Discard, bytes.NewReader(stream[:len(stream)-1])), ErrTruncated)
+	assert.ErrorIs(t, ExpandExtents(io.Discard, bytes.NewReader(slices.Concat(record(5, 1, "a"), record(5, 1, "b")))), ErrCorrupt)
 }

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"one-clvm/internal/diskimage"
 	"one-clvm/internal/run"
 	"one-clvm/opennebula"
 )
@@ -48,3 +50,18 @@ func (x *Executor) Download(ctx context.Context, url string, w io.Writer) (said 
 }
 
 func (x *Executor) downloader() string { return filepath.Join(x.Remotes, "datastore/downloader.sh") }
+
+// BackupFormat returns the format of a disk in a backup: QCOW2, or "" for a raw disk. It consumes nothing of content.
+//
+// No other format is detected, because the first bytes of a raw backup belong to the guest. The QCOW2 signature is
+// safe: the first release, which wrote raw backups, wrapped every disk that starts with the signature in a QCOW2 file.
+func BackupFormat(content *bufio.Reader) (diskimage.Format, error) {
+	head, err := content.Peek(len(diskimage.QCOW2Magic))
+	switch {
+	case err != nil && !errors.Is(err, io.EOF):
+		return "", err
+	case string(head) == diskimage.QCOW2Magic:
+		return diskimage.QCOW2, nil
+	}
+	return "", nil
+}

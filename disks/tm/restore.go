@@ -55,7 +55,7 @@ func (d *Driver) planRestore(ctx context.Context, call opennebula.Call) ([]steps
 		of := call
 		of.Home.Disk = disk.id
 		q := d.requestAt(at, agent.OpRestore, of)
-		q.Content, q.Mode = agent.ContentDisk, tarmode.RAW
+		q.Content, q.Mode = agent.ContentExtents, tarmode.RAW
 		if disk.id == 0 && tpm != nil {
 			q.Op, q.TPM = agent.OpRestoreTPM, tpm
 		}

@@ -2,7 +2,6 @@ package tm
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,30 +10,41 @@ import (
 
 	"one-clvm/disks/steps"
 	"one-clvm/internal/diskimage"
+	"one-clvm/tarmode"
 )
 
-// sendBackup sends the raw disk that a backup has. One that begins like a QCOW2 file is one, whoever made it: it is
-// read as it comes where PREBACKUP has written it, and else, or if others have written to it since, by way of a file.
+// sendBackup downloads a disk of a backup and writes its data to w as a stream of extents.
+//
+// A QCOW2 file from PREBACKUP is converted while it is downloaded. Any other QCOW2 file needs random access and is
+// stored in TMP_ROOT first. A file that OpenNebula has merged increments into shows its changed layout only during
+// the download, and is therefore downloaded a second time.
 func (d *Driver) sendBackup(ctx context.Context, disk backedUpDisk, w io.Writer) error {
-	to := &rawDisk{w: w}
+	out := newExtentBuffer(w)
 	err := d.fetchBackup(ctx, disk, func(content *bufio.Reader) error {
-		head, _ := content.Peek(diskimage.HeadSize) // an error of it comes again
-		switch {
-		case !bytes.HasPrefix(head, []byte(diskimage.QCOW2Magic)):
-			_, err := io.Copy(w, content)
+		format, err := steps.BackupFormat(content)
+		if err != nil {
 			return err
-		case diskimage.IsInOrder(head):
-			return to.upTo(diskimage.ReadInOrder(content, to.write))
 		}
-		return d.unpackBackup(ctx, content, to)
+		if format != diskimage.QCOW2 {
+			_, _, err := tarmode.SendStream(ctx, w, content, nil)
+			return err
+		}
+		if head, _ := content.Peek(diskimage.HeadSize); !diskimage.IsInOrder(head) { // the next read repeats an error
+			return d.sendSpooledQCOW2(ctx, content, out)
+		}
+		size, err := diskimage.ReadInOrder(content, out.write)
+		if err != nil {
+			return err
+		}
+		return out.close(size)
 	})
 	if errors.Is(err, diskimage.ErrOrder) {
-		err = d.fetchBackup(ctx, disk, func(content *bufio.Reader) error { return d.unpackBackup(ctx, content, to) })
+		err = d.fetchBackup(ctx, disk, func(content *bufio.Reader) error { return d.sendSpooledQCOW2(ctx, content, out) })
 	}
 	return err
 }
 
-// fetchBackup has a disk of a backup read while it is downloaded.
+// fetchBackup downloads a disk of a backup and calls read with the running download.
 func (d *Driver) fetchBackup(ctx context.Context, disk backedUpDisk, read func(*bufio.Reader) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	r, feed := io.Pipe()
@@ -51,45 +61,60 @@ func (d *Driver) fetchBackup(ctx context.Context, disk backedUpDisk, read func(*
 	return err
 }
 
-// unpackBackup writes the disk that is in a QCOW2 file. How large it may be, the node says: oned may know less.
-func (d *Driver) unpackBackup(ctx context.Context, content io.Reader, to *rawDisk) error {
+// sendSpooledQCOW2 stores a QCOW2 file in TMP_ROOT and writes the disk's data to out. The node checks the size of
+// the disk, because the size that oned has recorded may be too small.
+func (d *Driver) sendSpooledQCOW2(ctx context.Context, content io.Reader, out *extentBuffer) (err error) {
 	file, err := d.Filled(func(file *os.File) error { _, err := io.Copy(file, content); return err })
 	if err != nil {
 		return err
 	}
+	defer func() { err = errors.Join(err, file.Close()) }()
 	size, err := steps.DiskSize(file, diskimage.QCOW2)
 	if err == nil {
-		err = to.upTo(diskimage.QCOW2.Send(ctx, d.Runner, file, size, to.write))
+		size, err = diskimage.QCOW2.Send(ctx, d.Runner, file, size, out.write)
 	}
-	return errors.Join(err, file.Close())
-}
-
-// rawDisk is written from its beginning to its end, with zeros where no data comes. What it has already may come again.
-type rawDisk struct {
-	w     io.Writer
-	end   int64 // so far, bytes
-	zeros [256 << 10]byte
-}
-
-func (r *rawDisk) write(off int64, data []byte) error {
-	for r.end < off {
-		if err := r.add(r.zeros[:min(off-r.end, int64(len(r.zeros)))]); err != nil {
-			return err
-		}
-	}
-	return r.add(data[min(r.end-off, int64(len(data))):])
-}
-
-func (r *rawDisk) add(data []byte) error {
-	n, err := r.w.Write(data)
-	r.end += int64(n)
-	return err
-}
-
-// upTo ends a disk of that size, if all of its data has come.
-func (r *rawDisk) upTo(size int64, err error) error {
 	if err != nil {
 		return err
 	}
-	return r.write(size, nil)
+	return out.close(size)
+}
+
+// extentBuffer joins adjacent clusters into large extents, which the node writes with direct I/O. It ignores data
+// that it has already received, so that a second download can start at the beginning of the disk.
+type extentBuffer struct {
+	out     *tarmode.ExtentWriter
+	pending []byte // data that ends at end and is not yet written to out
+	end     int64  // offset after the last byte received
+}
+
+func newExtentBuffer(w io.Writer) *extentBuffer {
+	return &extentBuffer{out: tarmode.NewExtentWriter(w), pending: make([]byte, 0, 1<<20)}
+}
+
+// write adds the data at offset off. Within one download, offsets must ascend.
+func (b *extentBuffer) write(off int64, data []byte) error {
+	if off < b.end {
+		off, data = b.end, data[min(b.end-off, int64(len(data))):]
+	}
+	if off > b.end || len(b.pending)+len(data) > cap(b.pending) {
+		if err := b.flush(); err != nil {
+			return err
+		}
+	}
+	b.pending, b.end = append(b.pending, data...), off+int64(len(data))
+	return nil
+}
+
+func (b *extentBuffer) flush() error {
+	data := b.pending
+	b.pending = b.pending[:0]
+	return b.out.WriteExtent(b.end-int64(len(data)), data)
+}
+
+// close ends the stream of a disk of size bytes.
+func (b *extentBuffer) close(size int64) error {
+	if err := b.flush(); err != nil {
+		return err
+	}
+	return b.out.Close(size)
 }

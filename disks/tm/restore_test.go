@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"one-clvm/internal/diskimage"
 	"one-clvm/internal/run"
 	"one-clvm/opennebula"
+	"one-clvm/tarmode"
 )
 
 // restoring has backup image 5 with two disks, behind a datastore driver and a downloader.
@@ -45,7 +47,7 @@ func TestRestore(t *testing.T) {
 	require.NoError(t, b.call("restore node1:"+home+" 0 5 -1 -1"))
 	assert.Equal(t, []string{"node1 restore disk 0", "node1 restore disk 1", "node1 replace disk 0", "node1 replace disk 1", "node1 replace disk 0", "node1 replace disk 1"}, b.nodes.asked, "all are there before one takes a disk's place, and in place before the old ones are wiped")
 	assert.True(t, !b.nodes.reqs[3].Remove && b.nodes.reqs[4].Remove)
-	assert.Equal(t, "--nodecomp rsync://110//0:ab/disk.1.0 -", string(b.nodes.sent["restore"]))
+	assert.Equal(t, "--nodecomp rsync://110//0:ab/disk.1.0 -", string(b.restoredDisk()))
 	assert.Equal(t, filepath.Join(b.Remotes, "datastore/rsync/ls"), listed.Path)
 	assert.Equal(t, []string{"-i", "-1"}, listed.Args)
 	assert.Contains(t, *document, "<DS_DRIVER_ACTION_DATA>\n<DATASTORE><ID>110</ID>")
@@ -149,25 +151,54 @@ func TestRestoreOfNothing(t *testing.T) {
 	assert.True(t, b.nodes.reqs[1].Remove, "the disk stays as it is")
 }
 
+// qcow2File returns a disk of size bytes in the form that PREBACKUP writes. data maps offsets to whole clusters.
+func qcow2File(t *testing.T, size int64, data map[int64][]byte) []byte {
+	file, err := os.Create(filepath.Join(t.TempDir(), "disk"))
+	require.NoError(t, err)
+	defer file.Close()
+	w := diskimage.NewQCOW2Writer(file, size)
+	for _, off := range slices.Sorted(maps.Keys(data)) {
+		_, err = w.WriteAt(data[off], off)
+		require.NoError(t, err)
+	}
+	require.NoError(t, w.Close())
+	content, err := os.ReadFile(file.Name())
+	require.NoError(t, err)
+	return content
+}
+
 // qcow2Backup is a disk of three clusters, the second one zeros, in a file as PREBACKUP writes it, and in one where the
 // last cluster was written anew since, as joining increments does.
 func qcow2Backup(t *testing.T) (disk, inOrder, mixed []byte) {
 	const cluster = diskimage.ClusterSize
 	disk = slices.Concat(bytes.Repeat([]byte("a"), cluster), make([]byte, cluster), bytes.Repeat([]byte("b"), cluster))
-	file, err := os.Create(filepath.Join(t.TempDir(), "disk"))
-	require.NoError(t, err)
-	defer file.Close()
-	w := diskimage.NewQCOW2Writer(file, int64(len(disk)))
-	for _, at := range []int{0, 2 * cluster} {
-		_, err = w.WriteAt(disk[at:at+cluster], int64(at))
-		require.NoError(t, err)
-	}
-	require.NoError(t, w.Close())
-	inOrder, err = os.ReadFile(file.Name())
-	require.NoError(t, err)
+	inOrder = qcow2File(t, int64(len(disk)), map[int64][]byte{0: disk[:cluster], 2 * cluster: disk[2*cluster:]})
 	mixed = slices.Concat(inOrder, disk[2*cluster:])
 	binary.BigEndian.PutUint64(mixed[2*cluster+2*8:], uint64(len(inOrder))|1<<63)
 	return disk, inOrder, mixed
+}
+
+// restoringFile is restoring with a downloader that returns file. fetched counts the downloads.
+func restoringFile(t *testing.T, file []byte) (b *bench, fetched *int) {
+	b, _, _ = restoring(t)
+	list, fetched := b.Runner, new(int)
+	b.Runner = run.Func(func(ctx context.Context, cmd run.Cmd) (run.Result, error) {
+		if filepath.Base(cmd.Path) == "ls" {
+			return list.Run(ctx, cmd)
+		}
+		*fetched++
+		_, err := cmd.Stdout.Write(file)
+		return run.Result{}, err
+	})
+	return b, fetched
+}
+
+// restoredDisk returns the raw disk that RESTORE has sent to the node.
+func (b *bench) restoredDisk() []byte {
+	b.Helper()
+	var disk bytes.Buffer
+	require.NoError(b, tarmode.ExpandExtents(&disk, bytes.NewReader(b.nodes.sent["restore"])))
+	return disk.Bytes()
 }
 
 // A backup is a QCOW2 file, whoever made it. What such a file names is not read.
@@ -182,23 +213,14 @@ func TestRestoreOfAQCOW2File(t *testing.T) {
 		"changed since":          {mixed, 2, nil},
 		"another file's disk":    {qcow2Of(64<<20, 512), 1, diskimage.ErrRefused},
 	} {
-		b, _, _ := restoring(t)
-		list, fetched := b.Runner, 0
-		b.Runner = run.Func(func(ctx context.Context, cmd run.Cmd) (run.Result, error) {
-			if filepath.Base(cmd.Path) == "ls" {
-				return list.Run(ctx, cmd)
-			}
-			fetched++
-			_, err := cmd.Stdout.Write(c.file)
-			return run.Result{}, err
-		})
+		b, fetched := restoringFile(t, c.file)
 		require.ErrorIs(t, b.call("restore node1:"+home+" 0 5 -1 0"), c.want, name)
-		assert.Equal(t, c.fetch, fetched, name)
+		assert.Equal(t, c.fetch, *fetched, name)
 		if c.want != nil {
 			assert.True(t, b.nodes.reqs[1].Remove, "the disk stays as it is")
 			continue
 		}
-		assert.True(t, bytes.Equal(disk, b.nodes.sent["restore"]), name)
+		assert.True(t, bytes.Equal(disk, b.restoredDisk()), name)
 	}
 }
 
@@ -229,4 +251,34 @@ func TestRestoreRefuses(t *testing.T) {
 		assert.ErrorContains(t, b.call(c.line), c.want, c.name)
 		assert.Empty(t, b.nodes.asked, c.name)
 	}
+}
+
+// RESTORE sends the data of a disk and none of its empty space, whatever the layout of the backup is.
+func TestRestoreSendsOnlyData(t *testing.T) {
+	_, inOrder, mixed := qcow2Backup(t)
+	large := qcow2File(t, 4<<30, map[int64][]byte{3 << 30: bytes.Repeat([]byte("a"), diskimage.ClusterSize)})
+	raw := slices.Concat(make([]byte, 8<<20), bytes.Repeat([]byte("a"), 2*diskimage.ClusterSize), make([]byte, 8<<20))
+	for name, c := range map[string]struct {
+		file []byte
+		data int
+	}{
+		"written by PREBACKUP": {inOrder, 2 * diskimage.ClusterSize},
+		"merged by KEEP_LAST":  {mixed, 2 * diskimage.ClusterSize},
+		"4 GiB":                {large, diskimage.ClusterSize},
+		"raw":                  {raw, 2 * diskimage.ClusterSize},
+	} {
+		b, _ := restoringFile(t, c.file)
+		require.NoError(t, b.call("restore node1:"+home+" 0 5 -1 0"), name)
+		assert.InDelta(t, c.data, len(b.nodes.sent["restore"]), 100, name)
+	}
+}
+
+// The node writes only large extents with direct I/O, so adjacent clusters travel together.
+func TestRestoreJoinsAdjacentClusters(t *testing.T) {
+	const header = 12 // of an extent, bytes
+	disk := bytes.Repeat([]byte("a"), 3<<20)
+	b, _ := restoringFile(t, qcow2File(t, 3<<20, map[int64][]byte{0: disk}))
+	require.NoError(t, b.call("restore node1:"+home+" 0 5 -1 0"))
+	assert.Len(t, b.nodes.sent["restore"], len(disk)+4*header, "three extents of 1 MiB and the end record")
+	assert.True(t, bytes.Equal(disk, b.restoredDisk()))
 }
