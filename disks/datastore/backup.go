@@ -1,9 +1,11 @@
 package datastore
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path"
 	"slices"
@@ -14,6 +16,7 @@ import (
 	"one-clvm/internal/diskimage"
 	"one-clvm/internal/lazyregexp"
 	"one-clvm/opennebula"
+	"one-clvm/tarmode"
 )
 
 // backupPattern is the PATH of a disk in a backup, as oneimage restore makes it:
@@ -72,21 +75,22 @@ func (d *Driver) mayRestore(ctx context.Context, c *call) error {
 	return fmt.Errorf("%w: %s is in no backup that the image's owner may use", ErrRefused, c.Image.Path)
 }
 
-// copyBackup goes by the first bytes of what the backup has, as RESTORE does, whatever the record says: they
-// are never a guest's. So is the disk's size: oned may have been told less.
+// copyBackup stores a disk of a backup in a sparse file in TMP_ROOT and creates the image from that file. The
+// backup determines the format and the size of the disk, because oned's record of both may be wrong.
 func (d *Driver) copyBackup(ctx context.Context, c *call) error {
-	file, err := d.Filled(func(file *os.File) error { return d.DownloadDisk(ctx, c.Image.Path, file) })
-	if err != nil {
-		return err
-	}
-	format, _, err := diskimage.Detect(file, 0)
-	var size int64
-	if err == nil {
-		size, err = steps.DiskSize(file, format)
-	}
-	if err == nil {
-		c.Image.Size = max(c.Image.Size, size>>20)
-		err = d.sendDisk(ctx, c, file, format)
-	}
-	return errors.Join(err, file.Close())
+	return d.ReadBackup(ctx, c.Image.Path, func(content *bufio.Reader, format diskimage.Format) error {
+		file, err := d.Filled(func(file *os.File) error {
+			size, _, err := tarmode.CopySparse(ctx, content, file, math.MaxInt64, nil)
+			return errors.Join(err, file.Truncate(size))
+		})
+		if err != nil {
+			return err
+		}
+		size, err := steps.DiskSize(file, format)
+		if err == nil {
+			c.Image.Size = max(c.Image.Size, size>>20)
+			err = d.sendDisk(ctx, c, file, format)
+		}
+		return errors.Join(err, file.Close())
+	})
 }

@@ -15,10 +15,44 @@ import (
 	"one-clvm/opennebula"
 )
 
-// DownloadDisk writes the disk that a URL of a backup leads to. It refuses one without a byte, which would
-// put zeros in the place of a disk: what is to be run for rsync:// and restic:// the downloader asks another
-// script; where that fails, it runs nothing, and ends well.
-func (x *Executor) DownloadDisk(ctx context.Context, url string, w io.Writer) error {
+// IsBackupURL reports whether the PATH of an image names a disk in a backup, as after oneimage restore.
+func IsBackupURL(path string) bool {
+	return strings.HasPrefix(path, "rsync://") || strings.HasPrefix(path, "restic://")
+}
+
+// ReadBackup downloads a disk of a backup and calls read with the running download and its format: QCOW2, or "" for
+// a raw disk.
+//
+// No other format is detected, because the first bytes of a raw backup belong to the guest. The QCOW2 signature is
+// reliable: the first release, which wrote raw backups, wrapped a disk that starts with the signature in a QCOW2 file.
+func (x *Executor) ReadBackup(ctx context.Context, url string, read func(*bufio.Reader, diskimage.Format) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	r, feed := io.Pipe()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = feed.CloseWithError(x.downloadDisk(ctx, url, feed)) // nil is the end of the file
+	}()
+	defer func() { cancel(); _ = r.Close(); <-ended }()
+
+	content, format := bufio.NewReaderSize(r, 256<<10), diskimage.Format("")
+	head, err := content.Peek(len(diskimage.QCOW2Magic))
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if string(head) == diskimage.QCOW2Magic {
+		format = diskimage.QCOW2
+	}
+	err = read(content, format)
+	if errors.Is(err, diskimage.ErrFormat) || errors.Is(err, diskimage.ErrRefused) {
+		err = fmt.Errorf("backup %s: %w", url, err)
+	}
+	return err
+}
+
+// downloadDisk writes a disk of a backup to w. An empty download is an error, because it would restore a disk of
+// zeros: OpenNebula's downloader exits with status 0 and no output if its helper for rsync:// or restic:// fails.
+func (x *Executor) downloadDisk(ctx context.Context, url string, w io.Writer) error {
 	disk := &counter{Writer: w}
 	said, err := x.Download(ctx, url, disk)
 	if err == nil && disk.n == 0 {
@@ -50,18 +84,3 @@ func (x *Executor) Download(ctx context.Context, url string, w io.Writer) (said 
 }
 
 func (x *Executor) downloader() string { return filepath.Join(x.Remotes, "datastore/downloader.sh") }
-
-// BackupFormat returns the format of a disk in a backup: QCOW2, or "" for a raw disk. It consumes nothing of content.
-//
-// No other format is detected, because the first bytes of a raw backup belong to the guest. The QCOW2 signature is
-// safe: the first release, which wrote raw backups, wrapped every disk that starts with the signature in a QCOW2 file.
-func BackupFormat(content *bufio.Reader) (diskimage.Format, error) {
-	head, err := content.Peek(len(diskimage.QCOW2Magic))
-	switch {
-	case err != nil && !errors.Is(err, io.EOF):
-		return "", err
-	case string(head) == diskimage.QCOW2Magic:
-		return diskimage.QCOW2, nil
-	}
-	return "", nil
-}

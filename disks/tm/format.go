@@ -35,6 +35,8 @@ func formOf(disk *opennebula.Disk, image *opennebula.Image, cfg *cxmrc.Config) (
 	format := formatOf(disk, image)
 	switch {
 	case image.Template["MODE"] != "":
+	case steps.IsBackupURL(image.Path) && format != diskimage.QCOW2: // a raw backup; OpenNebula has probed the guest's data
+		form.mode = tarmode.RAW
 	case diskimage.Unread(image.Format):
 		return form, fmt.Errorf("image %d is a disk in the format %s: make a QCOW2 file of it (qemu-img convert -O qcow2), and register that", image.ID, image.Format)
 	case format != "":

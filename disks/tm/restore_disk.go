@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 
@@ -20,11 +19,7 @@ import (
 // the download, and is therefore downloaded a second time.
 func (d *Driver) sendBackup(ctx context.Context, disk backedUpDisk, w io.Writer) error {
 	out := newExtentBuffer(w)
-	err := d.fetchBackup(ctx, disk, func(content *bufio.Reader) error {
-		format, err := steps.BackupFormat(content)
-		if err != nil {
-			return err
-		}
+	err := d.ReadBackup(ctx, disk.url, func(content *bufio.Reader, format diskimage.Format) error {
 		if format != diskimage.QCOW2 {
 			_, _, err := tarmode.SendStream(ctx, w, content, nil)
 			return err
@@ -39,24 +34,9 @@ func (d *Driver) sendBackup(ctx context.Context, disk backedUpDisk, w io.Writer)
 		return out.close(size)
 	})
 	if errors.Is(err, diskimage.ErrOrder) {
-		err = d.fetchBackup(ctx, disk, func(content *bufio.Reader) error { return d.sendSpooledQCOW2(ctx, content, out) })
-	}
-	return err
-}
-
-// fetchBackup downloads a disk of a backup and calls read with the running download.
-func (d *Driver) fetchBackup(ctx context.Context, disk backedUpDisk, read func(*bufio.Reader) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	r, feed := io.Pipe()
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_ = feed.CloseWithError(d.DownloadDisk(ctx, disk.url, feed)) // nil is the end of the file
-	}()
-	defer func() { cancel(); _ = r.Close(); <-ended }()
-	err := read(bufio.NewReaderSize(r, 256<<10))
-	if errors.Is(err, diskimage.ErrFormat) || errors.Is(err, diskimage.ErrRefused) {
-		err = fmt.Errorf("backup %s: %w", disk.url, err)
+		err = d.ReadBackup(ctx, disk.url, func(content *bufio.Reader, _ diskimage.Format) error {
+			return d.sendSpooledQCOW2(ctx, content, out)
+		})
 	}
 	return err
 }
