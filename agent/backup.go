@@ -79,16 +79,24 @@ func (c *session) writeBackup(ctx context.Context, g lvm.Group, document []byte)
 	if err := c.backupTPM(home, dir); err != nil {
 		return res, err
 	}
+	if err := c.readIdle(ctx, g, sources, func() error { return c.backupDisks(ctx, g, home, dir, tables, sources, &res) }); err != nil {
+		return res, err
+	}
+	return res, dir.WriteFile(backupDocument, document, 0o640, home.uid, home.gid)
+}
+
+// backupDisks copies the sources, which are in the order of the request's disks, into files in dir.
+func (c *session) backupDisks(ctx context.Context, g lvm.Group, home *home, dir, tables *beneath.Dir, sources []lvm.Volume, res *Result) error {
 	for i, v := range sources {
 		err := c.whileOn(ctx, g, v, func(v lvm.Volume) error {
-			return c.readTemporary(ctx, g, v, func(v lvm.Volume) error { return c.backupDisk(ctx, home, dir, tables, c.req.Disks[i], v, &res) })
+			return c.readTemporary(ctx, g, v, func(v lvm.Volume) error { return c.backupDisk(ctx, home, dir, tables, c.req.Disks[i], v, res) })
 		})
 		if err != nil {
-			return res, err
+			return err
 		}
 		failpoint.Hit("backup.copied")
 	}
-	return res, dir.WriteFile(backupDocument, document, 0o640, home.uid, home.gid)
+	return nil
 }
 
 // backupSources are what the disks are read from: themselves, or snapshots, all taken before the first one
@@ -109,7 +117,7 @@ func (c *session) backupSources(ctx context.Context, g lvm.Group) ([]lvm.Volume,
 		}
 		sources = append(sources, disks[i])
 	}
-	if !slices.ContainsFunc(sources, func(v lvm.Volume) bool { return v.Open }) {
+	if !slices.ContainsFunc(sources, c.mayBeWritten) {
 		return sources, nil // whileOn sees to those that are off
 	}
 	if err := c.roomForSnapshots(ctx, g, sources); err != nil {
@@ -117,7 +125,7 @@ func (c *session) backupSources(ctx context.Context, g lvm.Group) ([]lvm.Volume,
 	}
 	return sources, c.whileFrozen(func() error {
 		for i, v := range sources {
-			if !v.Open {
+			if !c.mayBeWritten(v) {
 				continue
 			}
 			if sources[i], err = c.takeTemporary(ctx, g, v, c.req.Disks[i], tagBackup); err != nil {
@@ -129,13 +137,20 @@ func (c *session) backupSources(ctx context.Context, g lvm.Group) ([]lvm.Volume,
 	})
 }
 
+// mayBeWritten reports whether a disk must be backed up from a snapshot. While the cluster restarts a VM, the disks
+// are active before QEMU opens them.
+func (c *session) mayBeWritten(disk lvm.Volume) bool { return disk.Open || c.req.Live }
+
 // refuseBackup of a disk that no snapshot can be taken of.
 func (c *session) refuseBackup(disk lvm.Volume) error {
 	switch {
 	case disk.Mode == lvm.Shared:
 		return stillShared("backup", disk)
-	case !disk.Open:
+	case !c.mayBeWritten(disk):
 		return nil
+	case disk.Mode == lvm.Off:
+		// Activating the disk would block the VM's restart. Without a lock manager, another node may be writing to it.
+		return &lvm.Error{Op: "backup", Group: disk.Group, Volume: disk.Name, Err: fmt.Errorf("VM %d is not running on this node, probably because the cluster is restarting or has moved the VM; repeat the backup when OpenNebula shows the VM's current host", c.req.VM)}
 	}
 	return refuseClone(disk, "backup", fmt.Sprintf("no snapshot can be taken of it while VM %d runs: back it up powered off", c.req.VM))
 }
@@ -145,7 +160,7 @@ func (c *session) refuseBackup(disk lvm.Volume) error {
 func (c *session) roomForSnapshots(ctx context.Context, g lvm.Group, disks []lvm.Volume) error {
 	var needed int64
 	for _, v := range disks {
-		if v.Open {
+		if c.mayBeWritten(v) {
 			needed += c.snapshotRequest(v, "", nil).Space
 		}
 	}

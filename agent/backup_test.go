@@ -388,3 +388,32 @@ func TestRestoreWithAnOlderAgent(t *testing.T) {
 	_, send = adaptToAgent(hello{}, q, sendExtent(3, "data").Send)
 	assert.ErrorIs(t, send(w), io.ErrShortWrite, "a lost connection")
 }
+
+// During a restart by the cluster, the disks are active before QEMU opens them.
+func TestLiveBackupOfADiskThatIsNotOpenYet(t *testing.T) {
+	n := running(t)
+	n.group.open[disk0] = false
+	n.group.after = func(op, _ string) {
+		if op == "snapshot" {
+			n.group.open[disk0] = true
+			n.goesOn()
+		}
+	}
+	q := n.backupRequest(0)
+	q.Live = true
+	_, err := n.do(q, sendBytes([]byte("<VM/>")))
+	require.NoError(t, err)
+	assert.Equal(t, "21", ends(n.backup("disk.0.0")))
+	assert.Equal(t, "33", n.endsOf(disk0), "the guest has written during the backup")
+}
+
+func TestLiveBackupOfAnInactiveDiskIsRefused(t *testing.T) {
+	n := newNode(t)
+	n.group.put(t, disk0, "", "one", "vm=42", "disk=0", "ds=101")
+	n.group.volumes[disk0].Mode = lvm.Off
+	q := n.backupRequest(0)
+	q.Live = true
+	_, err := n.do(q, sendBytes([]byte("<VM/>")))
+	require.ErrorContains(t, err, "not running on this node")
+	assert.Equal(t, lvm.Off, n.mode(disk0))
+}

@@ -290,7 +290,7 @@ func (c *session) sendImage(ctx context.Context, g lvm.Group) (res Result, err e
 	}
 	err = c.whileRead(ctx, g, c.imageName(), nil, func(_ *os.File, image lvm.Volume) error {
 		res = Result{Volume: image.Name, Size: image.Size}
-		return c.send(ctx, image, &res)
+		return c.withPayload(func(out io.Writer) error { return c.send(ctx, out, image, &res) })
 	})
 	return res, err
 }

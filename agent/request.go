@@ -74,6 +74,8 @@ type Request struct {
 	Disks     []int      `json:"disks,omitempty"`
 	Increment *Increment `json:"increment,omitempty"`
 	Freeze    Freeze     `json:"freeze,omitempty"`
+	// Live, in OpBackup, means that OpenNebula considers the VM running on this node.
+	Live bool `json:"live,omitempty"`
 	// TPM is the state of the VM's TPM in a backup, of OpRestoreTPM.
 	TPM    []byte `json:"tpm,omitempty"`
 	HasTPM bool   `json:"has_tpm,omitempty"` // the VM has one

@@ -23,7 +23,9 @@ func (c *session) save(ctx context.Context, g lvm.Group) (res Result, err error)
 	}
 	err = c.takeContent(ctx, g, volumes, disk, func(v lvm.Volume) error {
 		res = Result{Volume: v.Name, Size: v.Size}
-		err := c.whileStill(ctx, g, v, func(source lvm.Volume) error { return c.send(ctx, source, &res) })
+		err := c.withPayload(func(out io.Writer) error {
+			return c.whileStill(ctx, g, v, func(source lvm.Volume) error { return c.send(ctx, out, source, &res) })
+		})
 		if err == nil && c.req.Remove {
 			err = c.awaitReceiver(ctx)
 		}
@@ -85,7 +87,18 @@ func (c *session) awaitReceiver(ctx context.Context) error {
 	}
 }
 
-func (c *session) send(ctx context.Context, v lvm.Volume, res *Result) error {
+// withPayload calls write to produce the payload for the front-end. It sends the trailer only if write succeeds,
+// because the front-end publishes the image as soon as the trailer arrives.
+func (c *session) withPayload(write func(out io.Writer) error) error {
+	out := newPayloadWriter(c.frames, c.peer, c.peer.Packed)
+	if err := write(out); err != nil {
+		return errors.Join(err, out.drain())
+	}
+	return out.close()
+}
+
+// send announces the mode in which a volume is saved, and writes the volume's content to out.
+func (c *session) send(ctx context.Context, out io.Writer, v lvm.Volume, res *Result) error {
 	fstype := v.Tags.Get(lvm.TagFSType)
 	mode, why := saveMode(c.req.Mode, fstype, c.Config.ReadGuestFS, v.Open || v.Mode == lvm.Shared || v.Tags.Has(tagLive))
 	if mode.Tar() {
@@ -105,12 +118,10 @@ func (c *session) send(ctx context.Context, v lvm.Volume, res *Result) error {
 	if err := c.frames.writeJSON(frameStart, start); err != nil {
 		return fmt.Errorf("start of the stream: %w", err)
 	}
-	out := newPayloadWriter(c.frames, c.peer, c.peer.Packed)
-	err := c.step(fmt.Sprintf("save %s as %s", v.Name, mode), func() error { return c.sendAs(ctx, out, v, mode, res) })
-	if err != nil {
-		return errors.Join(fmt.Errorf("save volume %s as %s: %w", v.Name, mode, err), out.drain())
+	if err := c.step(fmt.Sprintf("save %s as %s", v.Name, mode), func() error { return c.sendAs(ctx, out, v, mode, res) }); err != nil {
+		return fmt.Errorf("save volume %s as %s: %w", v.Name, mode, err)
 	}
-	return out.close()
+	return nil
 }
 
 // saveMode decides what a disk can be saved as: a tar only of a file system that the

@@ -70,7 +70,7 @@ func (c *session) whileStill(ctx context.Context, g lvm.Group, disk lvm.Volume, 
 		return err
 	}
 	if disk.IsSnapshot() || !disk.Open && disk.Mode != lvm.Shared {
-		return read(disk)
+		return c.readIdle(ctx, g, []lvm.Volume{disk}, func() error { return read(disk) })
 	}
 	if _, over := overdue(disk); over && disk.Mode == lvm.Shared {
 		return stillShared(string(c.req.Op), disk)

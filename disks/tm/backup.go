@@ -17,8 +17,8 @@ import (
 
 // planPrebackup puts what the backup datastore's driver will fetch over ssh into the VM's
 // home: a QCOW2 file of each disk, the state of its TPM, and its document, in base64 as oned reads it there.
-// Those of an increment the datastore joins with those before. A disk in use is read from a snapshot;
-// PREBACKUP_LIVE is the same as PREBACKUP.
+// Those of an increment the datastore joins with those before. PREBACKUP_LIVE reads every disk from
+// a snapshot, and PREBACKUP only a disk that is open.
 func (d *Driver) planPrebackup(ctx context.Context, call opennebula.Call) ([]steps.Step, error) {
 	vm, document, err := d.backedUpVM(call)
 	if err != nil {
@@ -46,7 +46,7 @@ func (d *Driver) planPrebackup(ctx context.Context, call opennebula.Call) ([]ste
 	case q.HasTPM:
 		q.Op = agent.OpBackupTPM
 	}
-	q.Disks, q.Space = call.Disks, cfg.Int("SNAPSHOT_SPACE")
+	q.Disks, q.Space, q.Live = call.Disks, cfg.Int("SNAPSHOT_SPACE"), call.Verb == "prebackup_live"
 	return []steps.Step{d.insisting(steps.Step{
 		What: fmt.Sprintf("copy %d disks of VM %d into %s/backup", len(q.Disks), q.VM, q.Home), Host: call.Dest.Host, Request: q,
 		Transfer: func(context.Context) (agent.Transfer, error) {

@@ -31,6 +31,7 @@ func TestBackup(t *testing.T) {
 		assert.Equal(t, op, q.Op)
 		if op == agent.OpBackup {
 			assert.Equal(t, []int{0, 1}, q.Disks)
+			assert.Equal(t, strings.HasPrefix(line, "prebackup_live"), q.Live)
 			assert.True(t, bytes.Equal(opennebula.EncodeDocument(bytes.TrimSpace(b.document())), b.nodes.sent["backup"]), "in base64, as oned's own drivers write it")
 		}
 	}

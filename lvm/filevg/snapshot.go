@@ -28,6 +28,9 @@ func (g *Group) Snapshot(ctx context.Context, req lvm.SnapshotRequest) (v lvm.Vo
 		if err := copyRange(s.ctx, s.path(pvFile), s.meta.bytes(origin), s.meta.bytes(record).Offset); err != nil {
 			return fmt.Errorf("copy %s: %w", req.Origin, err)
 		}
+		if _, err := s.originOf(req); err != nil { // a VM may have opened the origin during the copy
+			return err
+		}
 		if err := s.commit(func(m *metadata) { m.add(record) }); err != nil {
 			return err
 		}

@@ -243,3 +243,20 @@ func (s *site) replacement(disk int) {
 	_, err := s.group().Create(s.Context(), lvm.CreateRequest{Name: "lv-onedel-0011223344aa", Size: 64 << 20, Tags: tags})
 	require.NoError(s, err)
 }
+
+// A VM that starts and stops again during the backup leaves no open device behind, only its writes.
+func TestBackupOfADiskThatIsWrittenInBetween(t *testing.T) {
+	s := withFailpoints(t, start)
+	s.volatile()
+	document := func(s *site) string { return s.oned.Document(fakeoned.VMs, vmID) }
+	backup := s.stopAt(scene{argv: verb("prebackup", ofBackup), stdin: document}, instant{name: "backup.copied"})
+	disk, err := os.OpenFile(device(0), os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = disk.WriteAt([]byte("written by the guest"), 0)
+	require.NoError(t, errors.Join(err, disk.Sync(), disk.Close()))
+
+	s.goOn()
+	s.failed(backup.Wait(), "VM 42 started while the volume was being copied")
+	assert.False(t, exists(home+"/backup"))
+	s.deleteHome()
+}

@@ -40,8 +40,7 @@ const failpointDirectory = testbed.Scratch + "/failpoints"
 
 // elsewhere are failpoints that no scene reaches every time, and what kills there instead.
 var elsewhere = map[string]string{
-	"livebackup.snapshot":    "needs a snapshot of a disk in use, which a group in files cannot take: test/lab",
-	"livesave.snapshot":      "the same",
+	"livesave.snapshot":      "needs a snapshot of a disk in use, which a group in files cannot take: test/lab",
 	"backup.frozen":          "the same; a guest thaws when the agent is no more: TestFrozenGuest",
 	"backup.thawed":          "the same",
 	"local.proven":           "needs a volume group of LVM, whose disks may be shared: test/lab",

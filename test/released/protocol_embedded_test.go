@@ -73,6 +73,7 @@ func fieldsOf(t *testing.T, exchanges []exchange) map[string]bool {
 // refuses that, and the message says which end is to be upgraded.
 var ignorable = map[string]bool{
 	"since": true, // without it a disk of an older VM of the same number is replaced, as before
+	"live":  true, // without it the agent takes a snapshot only of a disk that is open, as before
 }
 
 // Front-ends are upgraded first, or last: today's one works with the agents of a release.
