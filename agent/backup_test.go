@@ -417,3 +417,25 @@ func TestLiveBackupOfAnInactiveDiskIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "not running on this node")
 	assert.Equal(t, lvm.Off, n.mode(disk0))
 }
+
+// The restore of a persistent image reads only those parts of the fetched volume that contain data.
+func TestRestoreOfAnImageInPlaceReadsOnlyData(t *testing.T) {
+	n := imaged(t)
+	_, err := n.do(n.ofImage(OpLink), Transfer{})
+	require.NoError(t, err)
+	image, err := os.OpenFile(n.group.volumes[image7].Path, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = image.WriteAt([]byte("written after the backup"), extent/2)
+	require.NoError(t, errors.Join(err, image.Close()))
+	q := n.restoreRequest()
+	q.Content = ContentExtents
+	_, err = n.do(q, sendExtent(3, "data"))
+	require.NoError(t, err)
+
+	data, err := lvm.ParseDataMap(n.group.volumes[lvm.QuarantineName("lv-one", q.Operation).String()].Tags.Get(lvm.TagData), extent)
+	require.NoError(t, err)
+	assert.Equal(t, []lvm.Span{{Length: 1 << 20}}, data.Data())
+	n.replaced()
+	assert.Equal(t, "\x00\x00\x00data", n.content(image7))
+	assert.Empty(t, n.group.volumes[image7].Tags.Of(lvm.TagData), "the VM writes to the image")
+}

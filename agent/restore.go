@@ -4,11 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 
+	"github.com/dustin/go-humanize"
+
+	"one-clvm/internal/blockdev"
 	"one-clvm/internal/failpoint"
 	"one-clvm/internal/undo"
 	"one-clvm/lvm"
+	"one-clvm/tarmode"
 )
 
 // restore makes a second volume for a disk, with the payload's content, and leaves the disk
@@ -46,21 +51,38 @@ func (c *session) restore(ctx context.Context, g lvm.Group) (res Result, err err
 	if err := c.holdTPM(); err != nil {
 		return res, err
 	}
-	tags := c.newTags(c.diskTags().With(lvm.TagQuarantine).With(disk.Tags.Of(lvm.TagFSType)...))
-	name := lvm.QuarantineName(c.Config.Prefix, c.req.Operation).String()
 	var steps undo.Stack
 	defer func() { err = steps.Unwind(context.WithoutCancel(ctx), err) }()
-	_, res, err = c.newVolume(ctx, g, lvm.CreateRequest{Name: name, Size: disk.Size, Tags: tags}, &steps, c.fill)
-	if err == nil {
-		_, err = g.Tag(ctx, name, lvm.NewTags(lvm.TagReplacement), lvm.NewTags(lvm.TagBuilding))
-	}
-	if err != nil {
+	if res, err = c.createReplacement(ctx, g, disk, &steps); err != nil {
 		return res, err
 	}
 	steps.Disarm()
 	res.Volume, res.Path = disk.Name, ""
 	failpoint.Hit("restore.held")
 	return res, nil
+}
+
+// createReplacement creates a volume of the disk's size, fills it with the payload and tags it as the replacement.
+// The replacement of a persistent image also gets a map of its data, so that overwrite reads only the data.
+func (c *session) createReplacement(ctx context.Context, g lvm.Group, disk lvm.Volume, steps *undo.Stack) (Result, error) {
+	name := lvm.QuarantineName(c.Config.Prefix, c.req.Operation).String()
+	tags := c.newTags(c.diskTags().With(lvm.TagQuarantine).With(disk.Tags.Of(lvm.TagFSType)...))
+	if c.isLent(disk) {
+		c.data = lvm.NewDataMap(disk.Size)
+	}
+	_, res, err := c.newVolume(ctx, g, lvm.CreateRequest{Name: name, Size: disk.Size, Tags: tags}, steps, c.fill)
+	if errors.Is(err, tarmode.ErrTooLarge) {
+		return res, fmt.Errorf("the backup holds more than the %s of the disk; enlarge the disk with onevm disk-resize and restore again: %w", humanize.IBytes(uint64(disk.Size)), err)
+	}
+	if err != nil {
+		return res, err
+	}
+	complete := lvm.NewTags(lvm.TagReplacement)
+	if c.data != nil {
+		complete = complete.With(c.data.Tag())
+	}
+	_, err = g.Tag(ctx, name, complete, lvm.NewTags(lvm.TagBuilding))
+	return res, err
 }
 
 // discardReplacements removes what earlier attempts have left in quarantine: replacements,
@@ -194,7 +216,7 @@ func (c *session) completeReplacement(ctx context.Context, g lvm.Group, home *ho
 	if err := c.replaceTPM(home); err != nil {
 		return err
 	}
-	_, err = g.Tag(ctx, v.Name, nil, lvm.NewTags(lvm.TagReplacement))
+	_, err = g.Tag(ctx, v.Name, nil, v.Tags.Of(lvm.TagData).With(lvm.TagReplacement))
 	failpoint.Hit("replace.complete")
 	return err
 }
@@ -225,7 +247,7 @@ func (c *session) overwrite(ctx context.Context, g lvm.Group, home *home, volume
 			return err
 		}
 		failpoint.Hit("overwrite.marked")
-		if err := c.copyDifferences(ctx, from, image); err != nil {
+		if err := c.copyReplacement(ctx, from, image); err != nil {
 			return fmt.Errorf("%w; it cannot be used until it is restored again", err)
 		}
 		failpoint.Hit("overwrite.copied")
@@ -244,6 +266,24 @@ func (c *session) overwrite(ctx context.Context, g lvm.Group, home *home, volume
 		return err
 	}
 	return c.discard(ctx, g, replacement)
+}
+
+// copyReplacement zeroes a persistent image and copies the data of its replacement onto it. If the device offloads
+// zeroing, the time depends only on the amount of data.
+func (c *session) copyReplacement(ctx context.Context, replacement, image lvm.Volume) error {
+	err := write(image, func(device *os.File) error {
+		_, err := c.zeroFrom(ctx, device, image, 0, 0, nil)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	source, err := blockdev.Open(replacement.Path)
+	if err != nil {
+		return fmt.Errorf("read volume %s: %w", replacement.Name, err)
+	}
+	defer source.Close() // only read
+	return c.copyTo(ctx, image, &Result{})(source, replacement)
 }
 
 // replacementOf finds the replacement and what it replaces; nil if that is gone already.
