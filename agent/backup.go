@@ -229,3 +229,17 @@ func (c *session) endBackup(ctx context.Context, g lvm.Group) error {
 		return nil
 	})
 }
+
+// unbackup ends a backup. If the request asks for it, unbackup also removes the digests of the VM's disks.
+func (c *session) unbackup(ctx context.Context, g lvm.Group) error {
+	if err := c.endBackup(ctx, g); err != nil || !c.req.Remove {
+		return err
+	}
+	return c.inHome(func(home *home) error {
+		if err := home.dir.RemoveAll(digestsDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove the backup digests of VM %d: %w", c.req.VM, err)
+		}
+		failpoint.Hit("digests.removed")
+		return nil
+	})
+}

@@ -98,7 +98,7 @@ var operations = map[Op]operation{
 	OpDigest:   {needs: oneDisk | aSize, reads: true, run: (*session).digest},
 	OpPublish:  {needs: oneDisk, run: plain((*session).publish)},
 	OpBackup:   {needs: aSpace, run: (*session).backup},
-	OpUnbackup: {run: plain((*session).endBackup)},
+	OpUnbackup: {run: plain((*session).unbackup)},
 	OpRestore:  {needs: oneDisk, run: (*session).restore},
 	OpReplace:  {needs: oneDisk, run: plain((*session).replace)},
 	OpMoveHome: {groupless: true, run: plain((*session).moveHome)},

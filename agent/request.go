@@ -127,7 +127,7 @@ type Request struct {
 	// Interrupt a verb that still works on the VM's disks, as OpRemove does.
 	Interrupt bool `json:"interrupt,omitempty"`
 	// Remove: OpSave and OpStore remove the volume once its content is elsewhere, OpReplace what
-	// OpRestore made instead of using it, OpRevertImage and OpUnlink all snapshots.
+	// OpRestore made instead of using it, OpRevertImage and OpUnlink all snapshots, OpUnbackup the digests.
 	Remove bool `json:"remove,omitempty"`
 }
 

@@ -39,6 +39,8 @@ type Chain struct {
 	Image     int // that has it, in a backup datastore
 	Increment int // the last one
 	Newest    int // of all of the VM's backup images
+	KeepLast  int // number of increments above which oned has the oldest ones merged; 0 or None is no limit
+	Datastore int // that the current or last backup goes to
 }
 
 // History is a stay of the VM on a host.
@@ -91,7 +93,7 @@ func readVM(root *etree.Element) (*VM, error) {
 }
 
 func (vm *VM) readBackups(root *etree.Element) error {
-	vm.Chain = Chain{None, None, None}
+	vm.Chain = Chain{None, None, None, None, None}
 	backups, config := root.SelectElement("BACKUPS"), root.FindElement("BACKUPS/BACKUP_CONFIG")
 	if config == nil {
 		return nil
@@ -99,6 +101,7 @@ func (vm *VM) readBackups(root *etree.Element) error {
 	f := &fields{element: config, object: fmt.Sprintf("backups of VM %d", vm.ID)}
 	vm.Backup = attributes(config)
 	vm.Chain.Image, vm.Chain.Increment = f.number(None, "INCREMENTAL_BACKUP_ID"), f.number(None, "LAST_INCREMENT_ID")
+	vm.Chain.KeepLast, vm.Chain.Datastore = f.number(None, "KEEP_LAST"), f.number(None, "LAST_DATASTORE_ID")
 	f.element = backups
 	for _, id := range f.ids("BACKUP_IDS") {
 		vm.Chain.Newest = max(vm.Chain.Newest, id)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"one-clvm/agent"
+	"one-clvm/cxmrc"
 	"one-clvm/disks/steps"
 	"one-clvm/internal/assignment"
 	"one-clvm/opennebula"
@@ -31,13 +32,16 @@ func (d *Driver) planPrebackup(ctx context.Context, call opennebula.Call) ([]ste
 	if err != nil {
 		return nil, err
 	}
+	if refusal, err := d.planSparsifyRefusal(ctx, call, vm, cfg); refusal != nil || err != nil {
+		return refusal, err
+	}
 	tpm, err := opennebula.ReadTPM(bytes.NewReader(document))
 	if err != nil {
 		return nil, err
 	}
 	q := d.request(agent.OpBackup, call, cfg)
 	q.HasTPM, q.Freeze = tpm.Model != "", freezes[strings.ToUpper(vm.Backup["FS_FREEZE"])]
-	if strings.EqualFold(vm.Backup["MODE"], "INCREMENT") {
+	if isIncremental(vm) {
 		q.Increment = &agent.Increment{Number: vm.Chain.Increment + 1, Image: vm.Chain.Image, Newest: vm.Chain.Newest}
 	}
 	switch {
@@ -53,6 +57,35 @@ func (d *Driver) planPrebackup(ctx context.Context, call opennebula.Call) ([]ste
 			return agent.Transfer{Send: func(w io.Writer) error { _, err := w.Write(opennebula.EncodeDocument(document)); return err }}, nil
 		},
 	}, call)}, nil
+}
+
+func isIncremental(vm *opennebula.VM) bool { return strings.EqualFold(vm.Backup["MODE"], "INCREMENT") }
+
+// planSparsifyRefusal returns a plan that refuses an increment if OpenNebula would sparsify the chain, and nil otherwise.
+//
+// With RSYNC_SPARSIFY or RESTIC_SPARSIFY, the datastore trims the guest's free space from the base whenever KEEP_LAST
+// merges increments. The digests still describe the trimmed blocks, so an increment omits a block that the guest writes
+// again with the same content. An earlier merge may already have trimmed the base. The plan therefore removes the
+// digests, and the next increment contains the whole disk.
+func (d *Driver) planSparsifyRefusal(ctx context.Context, call opennebula.Call, vm *opennebula.VM, cfg *cxmrc.Config) ([]steps.Step, error) {
+	if !isIncremental(vm) || vm.Chain.KeepLast <= 0 {
+		return nil, nil
+	}
+	ds, err := d.Records.Datastore(ctx, vm.Chain.Datastore)
+	if err != nil {
+		return nil, fmt.Errorf("check the settings of the backup datastore: %w", err)
+	}
+	setting := strings.ToUpper(ds.DSMAD) + "_SPARSIFY"
+	if !strings.EqualFold(ds.Template[setting], "yes") {
+		return nil, nil
+	}
+	refusal := fmt.Errorf("%s would corrupt the increments that KEEP_LAST merges; remove %[1]s from datastore %d (onedatastore update %[2]d), or remove KEEP_LAST or MODE=INCREMENT from the VM's backup configuration", setting, ds.ID)
+	q := d.request(agent.OpUnbackup, call, cfg)
+	q.Remove = true
+	return []steps.Step{
+		{What: fmt.Sprintf("remove the backup digests of VM %d", vm.ID), Host: call.Dest.Host, Request: q, Lenient: true},
+		{What: "refuse the backup: " + refusal.Error(), Here: func(context.Context) error { return refusal }},
+	}, nil
 }
 
 // planPostbackup removes it; oned calls it after a backup that failed, too.

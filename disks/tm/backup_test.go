@@ -93,3 +93,33 @@ func TestBackupRefuses(t *testing.T) {
 	b.Stdin = strings.NewReader(string(b.document()))
 	assert.ErrorContains(t, b.call("prebackup node1:"+home+" 77 one-0 - 0 101"), "no disk 77")
 }
+
+// OpenNebula runs virt-sparsify on the base of a chain when KEEP_LAST merges increments. Blocks that the digests
+// describe are then missing from the chain.
+func TestIncrementsOnASparsifyingDatastore(t *testing.T) {
+	for _, c := range []struct {
+		mode, keep, driver, setting, value string
+		refused                            bool
+	}{
+		{"INCREMENT", "3", "rsync", "RSYNC_SPARSIFY", "YES", true},
+		{"INCREMENT", "1", "restic", "RESTIC_SPARSIFY", "yes", true},
+		{"INCREMENT", "3", "rsync", "RSYNC_SPARSIFY", "NO", false},
+		{"INCREMENT", "3", "rsync", "RESTIC_SPARSIFY", "YES", false},
+		{"INCREMENT", "0", "rsync", "RSYNC_SPARSIFY", "YES", false},
+		{"INCREMENT", "", "rsync", "RSYNC_SPARSIFY", "YES", false},
+		{"FULL", "3", "rsync", "RSYNC_SPARSIFY", "YES", false},
+	} {
+		b := newBench(t)
+		b.oned.datastores[110] = &opennebula.Datastore{ID: 110, DSMAD: c.driver, Template: map[string]string{c.setting: c.value}}
+		b.withBackups("<BACKUP_CONFIG><MODE>" + c.mode + "</MODE><KEEP_LAST>" + c.keep + "</KEEP_LAST><LAST_DATASTORE_ID>110</LAST_DATASTORE_ID></BACKUP_CONFIG>")
+		err := b.call("prebackup node1:" + home + " 0 one-0 - 0 101")
+		if !c.refused {
+			require.NoError(t, err, c)
+			continue
+		}
+		require.ErrorContains(t, err, c.setting, c)
+		require.Len(t, b.nodes.reqs, 1)
+		assert.Equal(t, agent.OpUnbackup, b.nodes.reqs[0].Op)
+		assert.True(t, b.nodes.reqs[0].Remove, "an earlier merge may have invalidated the digests")
+	}
+}
