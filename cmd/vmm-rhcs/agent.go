@@ -14,6 +14,7 @@ import (
 	"one-clvm/internal/command"
 	"one-clvm/internal/failpoint"
 	"one-clvm/internal/run"
+	"one-clvm/internal/syslog"
 	"one-clvm/internal/version"
 	"one-clvm/opennebula"
 	"one-clvm/vmm"
@@ -130,7 +131,7 @@ func runLibvirtHook(ctx context.Context, config string, argv []string, io comman
 		fmt.Fprintln(io.Err, opennebula.Sanitize(err.Error())) // libvirt logs it
 		return 1
 	case err != nil:
-		journal := &entrance.Syslog{Program: "vmm-rhcs", Stderr: io.Err, Socket: entrance.LogSocket}
+		journal := &entrance.Syslog{Program: "vmm-rhcs", Stderr: io.Err, Socket: syslog.Socket}
 		journal.Alarm("%s; its disks may be active here still, or its networks not be set up; tm-clvm audit on the front-end finds the former", opennebula.Sanitize(err.Error()))
 	}
 	tell(cxmrc.HookPath, argv, io)

@@ -19,6 +19,7 @@ import (
 	"one-clvm/cxmrc"
 	"one-clvm/hook/entrance"
 	"one-clvm/internal/command"
+	"one-clvm/internal/syslog"
 	"one-clvm/opennebula"
 	"one-clvm/vmm"
 )
@@ -182,7 +183,7 @@ func pollAll(ctx context.Context, remotes string, io command.Stdio, log entrance
 
 // systemLog is for what nobody reads on standard error.
 func systemLog() entrance.Journal {
-	return &entrance.Syslog{Program: "vmm-rhcs", Stderr: new(bytes.Buffer), Socket: entrance.LogSocket}
+	return &entrance.Syslog{Program: "vmm-rhcs", Stderr: new(bytes.Buffer), Socket: syslog.Socket}
 }
 
 func drive(remotes string, release opennebula.Version, report *opennebula.Reporter, io command.Stdio, do func(*vmm.Driver) error) error {
