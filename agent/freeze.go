@@ -56,12 +56,12 @@ func (c *session) whileFrozen(do func() error) error {
 	}
 	thaw, err := c.freeze()
 	if err != nil {
-		c.log("warn", "the backup of VM %d is as after a power cut: FS_FREEZE could not freeze it: %v", c.req.VM, err)
+		c.log("warn", "FS_FREEZE failed, so the backup is only crash-consistent, as after a power cut; FS_FREEZE=AGENT requires qemu-guest-agent in the guest: %v", err)
 		return do()
 	}
 	err = do()
 	if thawErr := thaw(); thawErr != nil {
-		c.log("warn", "VM %d: %v", c.req.VM, thawErr)
+		c.log("warn", "%v", thawErr)
 	}
 	return err
 }
@@ -96,7 +96,7 @@ func (c *session) freeze() (thaw func() error, err error) {
 	return func() error {
 		var late error
 		if len(ended) > 0 {
-			late = fmt.Errorf("its snapshots were not all taken within %s, and the guest went on: the backup is as after a power cut", freezeTime)
+			late = fmt.Errorf("FS_FREEZE ended after %s, before all snapshots were taken, so the backup is only crash-consistent, as after a power cut", freezeTime)
 		}
 		_ = letGo.Close() // nothing was written
 		err := <-ended

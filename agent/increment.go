@@ -122,7 +122,7 @@ func (c *session) writeIncrement(ctx context.Context, home *home, tables *beneat
 	chain := c.req.Increment
 	all := old == nil && chain.Number > 0
 	if all {
-		c.log("warn", "increment %d has all of disk %d: what has changed since the last backup is not known (%s/%s in the VM's home is missing, damaged, or of another backup)",
+		c.log("warn", "increment %d contains all of disk %d, because the digests of the previous backup (%s/%s in the VM directory) are missing, damaged or belong to another backup; the backup is complete and no action is needed",
 			chain.Number, disk, digestsDir, incrementName(disk, chain.Number-1))
 	}
 	pace, image := clock.NewPace(c.Config.BackupRate), diskimage.NewQCOW2Writer(to, v.Size)

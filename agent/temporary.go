@@ -111,5 +111,5 @@ func (c *session) readTemporary(ctx context.Context, g lvm.Group, source lvm.Vol
 
 // warnInUse says what a copy of a disk in use is worth.
 func (c *session) warnInUse(disk lvm.Volume, why error) {
-	c.log("warn", "volume %s is in use, and is read without a snapshot (%v): what VM %d writes meanwhile may be in the copy in part; for a copy of one instant power the VM off", disk.Name, why, c.req.VM)
+	c.log("warn", "the saved image may be torn: volume %s is in use, and is read without a snapshot while VM %d writes to it; for a consistent image, power the VM off and save the disk again; no snapshot was possible because: %v", disk.Name, c.req.VM, why)
 }

@@ -11,7 +11,7 @@ import (
 	"one-clvm/internal/failpoint"
 )
 
-// merge sets attributes in the template of an object (kind "image" or "datastore"), and leaves
+// merge sets attributes in the template of an object (kind "image", "datastore" or "vm"), and leaves
 // the others there.
 //
 // An oned before 4.8 ignores that it is to merge, and replaces the template. It is given the whole
@@ -49,17 +49,9 @@ func (c *Client) merges(ctx context.Context) (bool, error) {
 // wholeTemplate is the template that an object has, with the attributes in it. It is XML, which
 // oned takes as well: so no value has to be quoted anew.
 func (c *Client) wholeTemplate(ctx context.Context, kind string, id int, attributes []Attribute) (string, error) {
-	document, err := c.call(ctx, "one."+kind+".info", id)
+	template, err := c.editableTemplate(ctx, kind, id)
 	if err != nil {
 		return "", err
-	}
-	root, err := parseRoot(strings.NewReader(document), strings.ToUpper(kind))
-	if err != nil {
-		return "", err
-	}
-	template := root.SelectElement("TEMPLATE")
-	if template == nil {
-		return "", fmt.Errorf("%w: TEMPLATE is missing", ErrDocument)
 	}
 	for _, a := range attributes {
 		for _, old := range template.SelectElements(a.Name) {
@@ -73,4 +65,26 @@ func (c *Client) wholeTemplate(ctx context.Context, kind string, id int, attribu
 		}
 	}
 	return etree.NewDocumentWithRoot(template).WriteToString()
+}
+
+// editableTemplate returns the template that the update call of an object changes: USER_TEMPLATE of a VM, and TEMPLATE
+// of any other object.
+func (c *Client) editableTemplate(ctx context.Context, kind string, id int) (*etree.Element, error) {
+	document, err := c.call(ctx, "one."+kind+".info", id)
+	if err != nil {
+		return nil, err
+	}
+	root, err := parseRoot(strings.NewReader(document), strings.ToUpper(kind))
+	if err != nil {
+		return nil, err
+	}
+	name := "TEMPLATE"
+	if kind == "vm" {
+		name = "USER_TEMPLATE"
+	}
+	template := root.SelectElement(name)
+	if template == nil {
+		return nil, fmt.Errorf("%w: %s is missing", ErrDocument, name)
+	}
+	return template, nil
 }

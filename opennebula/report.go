@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 
 	"github.com/mattn/go-isatty"
@@ -36,6 +37,9 @@ const (
 // ended, on standard error. Every line ends in a newline: without the last one the
 // stream from a host hangs. It is safe for concurrent use.
 type Reporter struct {
+	// Syslog, if set, also receives every warning.
+	Syslog func(line string) error
+
 	mu      sync.Mutex
 	w       io.Writer
 	form    form
@@ -43,6 +47,8 @@ type Reporter struct {
 	written int
 	cut     bool
 	held    []string
+
+	warnings []string // for StoreWarnings
 }
 
 // NewReporter writes to w in the form of the version, or plain sentences when w is a
@@ -89,13 +95,31 @@ func (r *Reporter) Debug(format string, args ...any) { r.log("DEBUG", "", format
 // Info reports a step to the log.
 func (r *Reporter) Info(format string, args ...any) { r.log("INFO", "", format, args) }
 
-// Warn reports something to the log that a person should look at.
+// Warn reports a problem that does not fail the action. The warning goes to standard error and to the system log at
+// once, and is kept for StoreWarnings.
 func (r *Reporter) Warn(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	r.mu.Lock()
+	if len(r.warnings) < maxHeld && !slices.Contains(r.warnings, text) {
+		r.warnings = append(r.warnings, text)
+	}
+	r.mu.Unlock()
+	r.logWarning(text)
+}
+
+// logWarning writes a warning to standard error and to the system log.
+func (r *Reporter) logWarning(text string) {
 	if r.form == levels {
-		r.log("WARN", "", format, args)
+		r.log("WARN", "", "%s", []any{text})
+	} else {
+		r.log("INFO", "warning: ", "%s", []any{text}) // before 7.x there is no level WARN
+	}
+	if r.Syslog == nil {
 		return
 	}
-	r.log("INFO", "warning: ", format, args) // before 7.x there is no level WARN
+	if err := r.Syslog(asciiLine(text, maxLine)); err != nil {
+		r.Debug("cannot write the warning to the system log: %v", err)
+	}
 }
 
 // readable is one line of at most so many bytes that whoever reads it takes as it is meant. What ASCII
@@ -104,6 +128,11 @@ func (r *Reporter) readable(text string, most int) string {
 	if r.form == terminal {
 		return shorten(Sanitize(text), most)
 	}
+	return asciiLine(text, most)
+}
+
+// asciiLine returns the text as one sanitized line of at most that many bytes of ASCII.
+func asciiLine(text string, most int) string {
 	return inASCII(shorten(Sanitize(inASCII(text)), most))
 }
 

@@ -47,6 +47,9 @@ type Driver struct {
 	Stdin    io.Reader
 	Stdout   io.Writer
 	DryRun   bool // print the plan, change nothing
+	// AddVMWarnings, if set, adds warnings to the template of a VM. Only migrate_local calls it, because the other
+	// actions run on a node, which has no access to oned.
+	AddVMWarnings func(ctx context.Context, vm int, warnings []string) error
 
 	// StatusDir is where the status probe remembers what it has told Client, the process that calls it. "": it tells
 	// all each time.
@@ -74,6 +77,11 @@ func (d *Driver) Do(ctx context.Context, verb string, argv []string) error {
 	}
 	if errors.Is(err, errNoAnswer) && call.Verb == "migrate_local" {
 		last, err = d.askTarget(ctx, q, err)
+	}
+	if call.Verb == "migrate_local" && d.AddVMWarnings != nil && !d.DryRun {
+		_ = d.Report.StoreWarnings(ctx, "migrate", func(ctx context.Context, warnings []string) error { // logs the error
+			return d.AddVMWarnings(ctx, call.VM, warnings)
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("%s of VM %d on %s: %w", call.Verb, call.VM, call.Host, err)

@@ -106,6 +106,18 @@ func TestOtherVerbs(t *testing.T) {
 	}
 }
 
+// Of the driver's actions, only migrate_local runs on the front-end, where oned can be reached.
+func TestWarningsOfAMigrationReachTheVM(t *testing.T) {
+	p := &peer{says: `{"log":"volume stays shared","warn":true}` + "\n" + `{"done":true}` + "\n"}
+	d, _, _ := front(p, "")
+	d.Remote = func(string) []string { return d.Agent }
+	stored := map[int][]string{}
+	d.AddVMWarnings = func(_ context.Context, vm int, warnings []string) error { stored[vm] = warnings; return nil }
+	require.NoError(t, d.Do(t.Context(), "migrate_local", []string{"one-42", "node2", "node1", "42", "node1"}))
+	require.NotEmpty(t, stored[42])
+	assert.Contains(t, stored[42][len(stored[42])-1], "migrate: volume stays shared")
+}
+
 // TestMigrationAsTheTemplateSays: without the VM's document it moves, too.
 func TestMigrationAsTheTemplateSays(t *testing.T) {
 	for _, c := range []struct {

@@ -18,6 +18,7 @@ import (
 	"one-clvm/disks/tm"
 	"one-clvm/internal/command"
 	"one-clvm/internal/run"
+	"one-clvm/internal/syslog"
 	"one-clvm/internal/version"
 	"one-clvm/opennebula"
 )
@@ -34,6 +35,11 @@ func runVerb(ctx context.Context, verb string, argv []string, io command.Stdio) 
 	remotes := opennebula.RemotesDir()
 	release, versionErr := opennebula.DetectVersion(remotes)
 	report := opennebula.NewReporter(io.Err, release)
+	if !dryRun {
+		report.Syslog = func(line string) error {
+			return syslog.Send(syslog.Socket, "tm-clvm", syslog.Warning, describeCall(verb, argv)+": "+line)
+		}
+	}
 	if strings.HasPrefix(verb, "prebackup") {
 		beFoundByCancel(report)
 	}
@@ -56,6 +62,19 @@ func runVerb(ctx context.Context, verb string, argv []string, io command.Stdio) 
 	report.Error(err)
 	report.Close()
 	return opennebula.ExitStatus(err)
+}
+
+// describeCall names a driver action and its VM, or the ID that a datastore action received, for the system log.
+func describeCall(verb string, argv []string) string {
+	if call, err := opennebula.ParseTM(verb, argv); err == nil && call.VM >= 0 {
+		return fmt.Sprintf("%s of VM %d", verb, call.VM)
+	}
+	if len(argv) > 0 {
+		if id, err := opennebula.ParseID(argv[len(argv)-1]); err == nil {
+			return fmt.Sprintf("%s %d", verb, id)
+		}
+	}
+	return verb
 }
 
 // beFoundByCancel: onevm backup-cancel (6.8 and newer) ends what has "prebackup" in its command line, if its name

@@ -39,8 +39,9 @@ func runAgent(ctx context.Context, _ []string, io command.Stdio) int {
 	}
 	runner, config := pacemaker.Queue{Runner: programs(), Dir: cfg.String("LOCK_DIR")}, settings(cfg)
 	config.Xen = xen
+	warnDriver := func(text string) { _ = json.NewEncoder(io.Out).Encode(vmm.Line{Log: text, Warn: true}) } // Serve notices a lost driver
 	a := &vmm.Agent{
-		Config: config, Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(io), Runner: runner, Clock: clock.Real{},
+		Config: config, Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(warnDriver), Runner: runner, Clock: clock.Real{},
 		Stack: func(document func() (string, error)) (cluster.Stack, error) { return stack(cfg, runner, document) },
 	}
 	if name == pacemaker.Name {
@@ -54,7 +55,7 @@ func runAgent(ctx context.Context, _ []string, io command.Stdio) int {
 
 // runResource is Pacemaker's resource agent. Not every action needs a configuration.
 func runResource(ctx context.Context, config string, runner run.Runner, argv []string, io command.Stdio) int {
-	r := &vmm.Resource{Runner: runner, Clock: clock.Real{}, Root: "/", Agents: volumeAgents(io), Env: os.Getenv, Stdout: io.Out, Stderr: io.Err, Peer: remoteArgv}
+	r := &vmm.Resource{Runner: runner, Clock: clock.Real{}, Root: "/", Agents: volumeAgents(warnLocally(io)), Env: os.Getenv, Stdout: io.Out, Stderr: io.Err, Peer: remoteArgv}
 	cfg, err := cxmrc.LoadAgent(config)
 	if err != nil {
 		cfg, r.Unconfigured = cxmrc.Defaults(cxmrc.Agent), err
@@ -168,12 +169,24 @@ type nodes struct{ client *agent.Client }
 // tmClvm is the program on every node.
 const tmClvm = "/usr/libexec/one-clvm/tm-clvm"
 
-func volumeAgents(io command.Stdio) vmm.Agents {
+// warnLocally returns a function that writes a warning to standard error and to this node's system log. The cluster
+// manager and libvirt discard the standard error of a successful call.
+func warnLocally(io command.Stdio) func(text string) {
+	return func(text string) {
+		fmt.Fprintln(io.Err, text)
+		if err := logWarning(opennebula.Sanitize(text)); err != nil {
+			fmt.Fprintln(io.Err, "cannot write the warning to the system log:", err)
+		}
+	}
+}
+
+// volumeAgents returns a client of tm-clvm's agents that passes their warnings to warn.
+func volumeAgents(warn func(text string)) vmm.Agents {
 	return nodes{&agent.Client{
 		Runner: programs(), Version: version.String(), StallTimeout: agent.StallTimeout,
 		OnLog: func(l agent.LogLine) {
 			if l.Level == "warn" {
-				fmt.Fprintln(io.Err, l.Text)
+				warn(l.Text)
 			}
 		},
 	}}
@@ -196,7 +209,7 @@ func libvirtHook(config string, io command.Stdio) (*vmm.LibvirtHook, error) {
 	}
 	runner := programs()
 	return &vmm.LibvirtHook{
-		Agent:  &vmm.Agent{Config: settings(cfg), Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(io), Runner: runner, Clock: clock.Real{}},
+		Agent:  &vmm.Agent{Config: settings(cfg), Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(warnLocally(io)), Runner: runner, Clock: clock.Real{}},
 		Stderr: io.Err, Later: later(runner, run.HasSystemd()),
 	}, nil
 }

@@ -161,6 +161,7 @@ const clientDir = "/var/tmp/one_db"
 func runDriver(remotes string, io command.Stdio, do func(*vmm.Driver) error) int {
 	release, versionErr := opennebula.DetectVersion(remotes)
 	report := opennebula.NewReporter(io.Err, release)
+	report.Syslog = logWarning
 	if versionErr != nil {
 		report.Warn("%v", versionErr)
 	}
@@ -181,6 +182,20 @@ func pollAll(ctx context.Context, remotes string, io command.Stdio, log entrance
 	return 0
 }
 
+// logWarning writes a warning to the system log.
+func logWarning(line string) error {
+	return syslog.Send(syslog.Socket, "vmm-rhcs", syslog.Warning, line)
+}
+
+// addVMWarnings adds warnings to the user template of a VM. It needs oneadmin's credentials on the front-end.
+func addVMWarnings(ctx context.Context, vm int, warnings []string) error {
+	oned, err := opennebula.NewClient(opennebula.Config{})
+	if err != nil {
+		return err
+	}
+	return oned.AddVMWarnings(ctx, vm, warnings)
+}
+
 // systemLog is for what nobody reads on standard error.
 func systemLog() entrance.Journal {
 	return &entrance.Syslog{Program: "vmm-rhcs", Stderr: new(bytes.Buffer), Socket: syslog.Socket}
@@ -193,6 +208,7 @@ func drive(remotes string, release opennebula.Version, report *opennebula.Report
 	}
 	return do(&vmm.Driver{
 		Config: cfg, Release: release, Remotes: remotes, Agent: agent.Local("", installed).Argv, Remote: remoteArgv, FrontEnd: caller(os.Getenv), Runner: programs(), Report: report, Stdin: io.In, Stdout: io.Out,
+		AddVMWarnings: addVMWarnings,
 	})
 }
 

@@ -32,6 +32,8 @@ type bench struct {
 	*Driver
 	steps.Records // what is not asked for
 
+	warnings []string // stored in images
+
 	vm         *opennebula.VM
 	images     map[int]*opennebula.Image
 	datastores map[int]*opennebula.Datastore

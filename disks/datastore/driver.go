@@ -79,6 +79,9 @@ func (d *Driver) Do(ctx context.Context, name string, argv []string) error {
 	if err == nil {
 		err = d.Carry(ctx, todo)
 	}
+	if action.Image != nil && action.Image.ID >= 0 && (name != "rm" || err != nil) { // oned deletes a removed image
+		_ = d.WarnImage(ctx, name, func(context.Context) (int, error) { return action.Image.ID, nil }) // logs the error
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", subject, err)
 	}

@@ -34,6 +34,8 @@ type Records interface {
 	Datastores(ctx context.Context) ([]opennebula.Datastore, error)
 	Hosts(ctx context.Context) ([]opennebula.Host, error)
 	UpdateImage(ctx context.Context, id int, attributes []opennebula.Attribute) error
+	AddVMWarnings(ctx context.Context, id int, warnings []string) error
+	AddImageWarnings(ctx context.Context, id int, warnings []string) error
 	Documents(ctx context.Context, vm, image, datastore int) (string, error)
 }
 

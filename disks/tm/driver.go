@@ -73,6 +73,10 @@ func (d *Driver) Do(ctx context.Context, verb string, argv []string) error {
 	if err == nil {
 		err = d.Carry(ctx, todo)
 	}
+	if err == nil {
+		err = d.warnSavedImage(ctx, call)
+	}
+	d.WarnVM(ctx, verb, call.VM)
 	return d.name(call, err)
 }
 

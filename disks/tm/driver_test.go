@@ -34,6 +34,8 @@ type oned struct {
 	datastores map[int]*opennebula.Datastore
 	hosts      []opennebula.Host
 	updates    []string
+	warnings   map[string]string // by object, such as "VM 0"
+	warningErr error
 	err        error
 }
 
@@ -73,6 +75,22 @@ func (o *oned) Documents(_ context.Context, vm, image, datastore int) (string, e
 func (o *oned) UpdateImage(_ context.Context, id int, attributes []opennebula.Attribute) error {
 	o.updates = append(o.updates, fmt.Sprintf("%d: %s", id, opennebula.TemplateText(attributes)))
 	return nil
+}
+
+func (o *oned) AddVMWarnings(_ context.Context, id int, warnings []string) error {
+	return o.addWarnings(fmt.Sprint("VM ", id), warnings)
+}
+
+func (o *oned) AddImageWarnings(_ context.Context, id int, warnings []string) error {
+	return o.addWarnings(fmt.Sprint("image ", id), warnings)
+}
+
+func (o *oned) addWarnings(object string, warnings []string) error {
+	if o.warnings == nil {
+		o.warnings = map[string]string{}
+	}
+	o.warnings[object] += strings.Join(warnings, "\n")
+	return o.warningErr
 }
 
 // nodes note what they are asked.

@@ -71,6 +71,40 @@ func (d *Driver) planSave(ctx context.Context, call opennebula.Call) ([]steps.St
 	return []steps.Step{step}, nil
 }
 
+// warnSavedImage adds the warnings of a successful CPDS or MVDS to the template of the image that was written. CPDS
+// fails if that is not possible, because an image that may be torn must not become READY without the warning. MVDS
+// never reads a disk that is in use, and has already removed the disk.
+func (d *Driver) warnSavedImage(ctx context.Context, call opennebula.Call) error {
+	if call.Verb != "cpds" && call.Verb != "mvds" {
+		return nil
+	}
+	err := d.WarnImage(ctx, call.Verb, func(ctx context.Context) (int, error) { return d.savedImageID(ctx, call) })
+	if call.Verb == "mvds" {
+		return nil // WarnImage has logged the error
+	}
+	return err
+}
+
+// savedImageID returns the ID of the image that a CPDS or MVDS writes.
+func (d *Driver) savedImageID(ctx context.Context, call opennebula.Call) (int, error) {
+	onSAN, err := d.onSAN(ctx, call, call.Dest)
+	if err != nil {
+		return opennebula.None, err
+	}
+	if onSAN {
+		image, _, err := d.imageOnSAN(ctx, call, call.Dest, call.DestRaw)
+		if err != nil {
+			return opennebula.None, err
+		}
+		return image.ID, nil
+	}
+	image, err := d.Records.ImageBySource(ctx, call.DestRaw)
+	if err != nil {
+		return opennebula.None, err
+	}
+	return image.ID, nil
+}
+
 // saveRequest starts a request that reads the disk of a call, or a snapshot of it, and says which. With
 // MVDS the disk goes; with CPDS a VM may be using it, and what is read is a snapshot of this moment.
 func (d *Driver) saveRequest(at place, op agent.Op, call opennebula.Call) (q agent.Request, saved string) {

@@ -211,6 +211,9 @@ func updateTemplate(document, text string, merge bool) (string, error) {
 		return "", fmt.Errorf("document: %w", err)
 	}
 	template := doc.Root().SelectElement("TEMPLATE")
+	if doc.Root().Tag == "VM" {
+		template = doc.Root().SelectElement("USER_TEMPLATE")
+	}
 	if !merge {
 		template.Child = nil
 	}

@@ -110,6 +110,7 @@ var methods = map[string]func(*Server, Call) (any, *failure){
 
 	"one.datastorepool.info": pool(Datastores),
 	"one.image.update":       update(Images, "image"),
+	"one.vm.update":          update(VMs, "virtual machine"),
 	"one.datastore.update":   updateDatastore,
 	"one.vm.migrate":         migrateVM,
 	"one.vm.recover":         recoverVM,
