@@ -60,7 +60,7 @@ func run(ctx context.Context, o options) (missed int, err error) {
 		name string
 		do   func(context.Context) error
 	}{
-		{"overhead", b.overhead}, {"deploy", b.deployAgainstPipe}, {"size", b.deployBySize}, {"save", b.saveAgainstPipe}, {"full", b.deployAgainstFull}, {"link", b.overLink}, {"fan-out", b.fanOut}, {"san", b.cloneOnSAN}, {"backup", b.backup}, {"poll", b.poll},
+		{"overhead", b.overhead}, {"deploy", b.deployAgainstPipe}, {"size", b.deployBySize}, {"save", b.saveAgainstPipe}, {"full", b.deployAgainstFull}, {"link", b.overLink}, {"fan-out", b.fanOut}, {"san", b.cloneOnSAN}, {"backup", b.backup}, {"restore", b.restoreSparse}, {"poll", b.poll},
 	} {
 		if len(o.only) > 0 && !slices.Contains(o.only, part.name) {
 			continue

@@ -32,7 +32,7 @@ func parseOptions(arguments []string) (options, error) {
 	flags.BoolVar(&o.strict, "strict", false, "end with status 1 if a bound is missed")
 	flags.IntVar(&o.runs, "runs", 3, "runs of each side, alternating; the median counts")
 	flags.IntVar(&o.fullRuns, "full-runs", 1, "runs of what takes minutes: full copies of 40 GiB, 20 disks over a slow link")
-	flags.StringSliceVar(&o.only, "only", nil, "measure only these: deploy, full, size, save, overhead, link, fan-out, san, backup, poll")
+	flags.StringSliceVar(&o.only, "only", nil, "measure only these: deploy, full, size, save, overhead, link, fan-out, san, backup, restore, poll")
 	if err := flags.Parse(arguments); err != nil {
 		return o, err
 	}

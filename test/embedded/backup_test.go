@@ -4,7 +4,6 @@ package embedded
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -25,26 +24,11 @@ import (
 // backedUp is a disk as a backup server keeps it.
 var backedUp = filepath.Join(testbed.Scratch, "backed-up")
 
-// backupImage makes a backup image known to oned, and stands in for the two programs of
-// OpenNebula's that find and fetch what is in it: the datastore driver's ls, which reads a
-// document and prints addresses, and the downloader.
+// backupImage makes a backup image with these disks known to oned and to a fake backup datastore.
 func (s *site) backupImage(id int, disks map[int]string) {
 	s.Helper()
 	s.image(id, nil)
-	urls := map[string]string{}
-	for disk, path := range disks {
-		urls[fmt.Sprint(disk)] = "rsync://100//0:3ffce7" + path
-	}
-	list, err := json.Marshal(urls)
-	require.NoError(s, err)
-	scripts := filepath.Join(testbed.Home, "remotes/datastore")
-	require.NoError(s, os.MkdirAll(filepath.Join(scripts, "clvm"), 0o755))
-	for name, text := range map[string]string{
-		"clvm/ls":       "#!/bin/sh\ntest \"$1\" = -i || exit 1\ngrep -q '<IMAGE>' || exit 1\necho '" + string(list) + "'\n",
-		"downloader.sh": "#!/bin/sh\ntest \"$1 $3\" = '--nodecomp -' || exit 1\nexec cat \"${2#rsync://100//0:3ffce7}\"\n",
-	} {
-		require.NoError(s, os.WriteFile(filepath.Join(scripts, name), []byte(text), 0o755))
-	}
+	require.NoError(s, testbed.FakeBackupDatastore(disks))
 }
 
 // backedUp: the home has what oned's backup drivers fetch, for oneadmin to read.

@@ -35,6 +35,8 @@ var what = map[string]string{
 	"san-clone":                      "`dd` from volume to volume, 8 GiB, against CLONE of an image on the SAN",
 	"backup-increment":               "the first backup of a disk that is full of data against an increment after 1 % has changed: PREBACKUP, and the file sent over a link of 1 Gbit/s",
 	"backup-increment-bytes":         "what these send",
+	"restore-sparse":                 "RESTORE of a 4 GiB disk against RESTORE of a 400 GiB disk, each with the same 256 MiB of data",
+	"restore-sparse-bytes":           "that data against the most bytes that one of these restores sent, without compression",
 	"poll":                           "time of processors to ask libvirt for each VM, against one question for all",
 	"poll-budget":                    "one second of a processor, against that question",
 	"memory-front-end":               "96 MiB against the most that the processes on the front-end had together, also of four deploys at once",
