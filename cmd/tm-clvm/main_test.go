@@ -61,7 +61,7 @@ func TestPvmoveIsAloneOnItsNode(t *testing.T) {
 	lock, err := lockPvmove(dir, "vg-one")
 	require.NoError(t, err)
 	_, err = lockPvmove(dir, "vg-one")
-	require.ErrorContains(t, err, "moves volumes of vg-one already")
+	require.ErrorContains(t, err, "already moving volumes of vg-one")
 	require.NoError(t, lock.Close())
 	lock, err = lockPvmove(dir, "vg-one")
 	require.NoError(t, err)

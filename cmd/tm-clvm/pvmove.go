@@ -18,18 +18,18 @@ import (
 	"one-clvm/lvm/lvm2"
 )
 
-// pvmoveCommand empties a disk of a shared group, on each node in turn and as root.
+// pvmoveCommand returns the command that evacuates a physical volume of a shared VG. Root runs it on each node in turn.
 func pvmoveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "pvmove VG DISK", Args: cobra.ExactArgs(2),
 		Short: "Moves the volumes of this node, and those that are off, to the other disks of their volume group. VMs run on.",
 		RunE: func(c *cobra.Command, words []string) error {
-			return emptyDisk(c.Context(), words[0], words[1], command.StdioOf(c))
+			return evacuatePV(c.Context(), words[0], words[1], command.StdioOf(c))
 		},
 	}
 }
 
-func emptyDisk(ctx context.Context, group, disk string, io command.Stdio) error {
+func evacuatePV(ctx context.Context, group, disk string, io command.Stdio) error {
 	cfg, err := cxmrc.LoadAgent(cxmrc.AgentPath)
 	if err != nil {
 		return err
@@ -38,16 +38,16 @@ func emptyDisk(ctx context.Context, group, disk string, io command.Stdio) error 
 	if err != nil {
 		return err
 	}
-	// The group's tag keeps other nodes from moving volumes meanwhile, and not this one.
+	// The VG's tag excludes only other nodes. This lock excludes other processes on this node.
 	lock, err := lockPvmove(cfg.String("LOCK_DIR"), group)
 	if err != nil {
 		return err
 	}
-	defer lock.Close() // which ends the lock
+	defer lock.Close() // releases the lock
 	g := lvm2.New(group, run.Exec{}, lvm2.Options{Others: cfg.List("ALLOWED_VGS")})
 	g.OnWait(func(reason string) { fmt.Fprintln(io.Err, "waiting: "+reason) })
 	var meter *progress.Meter
-	err = g.Empty(ctx, disk, node, func(volume string, done, size int64) {
+	err = g.EvacuatePV(ctx, disk, node, func(volume string, done, size int64) {
 		if meter == nil {
 			meter = progress.Start(io.Err, volume, size, func(line string) { fmt.Fprintln(io.Err, line) })
 		}
@@ -78,7 +78,7 @@ func lockPvmove(dir, group string) (*os.File, error) {
 	}
 	lock, err := filelock.Try(filepath.Join(dir, "pvmove-"+group+".lock"))
 	if errors.Is(err, filelock.ErrHeld) {
-		err = fmt.Errorf("this node moves volumes of %s already; type this again when that has ended: %w", group, err)
+		err = fmt.Errorf("this node is already moving volumes of %s; repeat the command when that move has ended: %w", group, err)
 	}
 	return lock, err
 }

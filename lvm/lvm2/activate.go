@@ -35,16 +35,16 @@ func (g *Group) Activate(ctx context.Context, name string, mode lvm.Mode) (lvm.V
 			return lvm.Volume{}, err
 		}
 		if err := g.setMode(ctx, before.info.LockManager, name, mode); err != nil {
-			return lvm.Volume{}, g.unlocked(ctx, before.info.LockManager, volume, err)
+			return lvm.Volume{}, g.unlockAfterFailure(ctx, before.info.LockManager, volume, err)
 		}
 		return g.verified(ctx, name, notIn(reached(before.info.LockManager, mode)))
 	}, func() error { return validateMode(mode) })
 }
 
-// unlocked gives a volume that was off back after an error. LVM locks a volume before it activates it, and keeps the
-// lock when it cannot, for want of a disk for instance (lv_active_change in lib/metadata/lv.c, also in 2.03.39): no
-// other node could use the volume, which no report shows as active.
-func (g *Group) unlocked(ctx context.Context, manager string, before lvm.Volume, failed error) error {
+// unlockAfterFailure releases the lock of a volume that was inactive before a failed command, and returns the failure.
+// LVM locks a volume before it activates it, and keeps the lock if the activation fails, for example because a PV is
+// missing (lv_active_change in lib/metadata/lv.c, also in 2.03.39). No other node could then use the volume.
+func (g *Group) unlockAfterFailure(ctx context.Context, manager string, before lvm.Volume, failed error) error {
 	hint := hintOf(failed) // without the group's lock it did not come to the volume's
 	notLocked := errors.Is(failed, lvm.ErrLocked) || errors.Is(hint, ErrGroupBusy) || errors.Is(hint, ErrNoLockManager)
 	if before.Mode != lvm.Off || !byLVMLockd(manager) || notLocked || errors.Is(failed, lvm.ErrUnknownOutcome) {

@@ -15,83 +15,89 @@ import (
 	"one-clvm/lvm"
 )
 
-// LVM moves volumes between the disks of a group while they are in use (pvmove), in a shared group one
-// volume at a time, on the node that has it exclusively. Two things it leaves to whoever types that, and
-// each costs data (tools/pvmove.c of 2.03.16 and 2.03.39):
+// pvmove moves logical volumes between the physical volumes of a VG while they are in use. In a shared VG it moves one
+// volume at a time, on the node that holds the volume's exclusive lock. LVM does not prevent three ways to lose data
+// (tools/pvmove.c of 2.03.16 and 2.03.39):
 //
-//   - A second node that is told to move another volume off the same disk goes on with the first
-//     one's copy instead, and both write. So nodes take turns here.
-//   - A volume that is being moved can be activated on two nodes, and each copies over what the other
-//     one writes. So Activate refuses that.
+//   - A second node that is asked to move another volume off the same PV resumes the first node's move instead, and
+//     both nodes write. A VG tag therefore restricts moves to one node at a time.
+//   - A volume that is being moved can be activated on two nodes, and each node overwrites the other node's writes.
+//     Activate therefore refuses shared activation of such a volume.
+//   - A snapshot has no lock of its own, so any node can move it while another node writes to the old extents.
+//     EvacuatePV therefore never moves snapshots.
 
-// turn is the group's tag that names the node whose turn it is.
-const turn = "one-clvm-pvmove"
+// tagMovingNode is the key of the VG tag that names the only node that may move volumes.
+const tagMovingNode = "one-clvm-pvmove"
 
 const (
-	moveInterval = 2 * time.Second // between two looks at how far a move is
-	moveSeconds  = "2"             // the same for lvmpolld, which ends the move
-	// giveWay is how long a volume that was deactivated while it was moved is left alone: its VM may be on the way to
-	// another node, where LVM goes on with the move.
-	giveWay = time.Minute
+	moveInterval = 2 * time.Second // between two polls of a move's progress
+	moveSeconds  = "2"             // the same interval for lvmpolld, which completes the move
+	// takeoverWait is how long EvacuatePV leaves a volume inactive that was deactivated during its move. The VM may be
+	// starting on another node, where LVM resumes the move.
+	takeoverWait = time.Minute
 )
 
-// Empty moves all volumes off a disk, one after the other, that this node has exclusively or that are off, and keeps
-// new ones away from it. node is this node's name. told hears how many bytes of a volume are moved. The error has all
-// volumes that are left, and why.
+// MoveProgress receives the number of bytes of a volume that have been moved. The move is complete when done equals size.
+type MoveProgress func(volume string, done, size int64)
+
+// EvacuatePV marks the physical volume pv as non-allocatable and moves logical volumes off it, one at a time. It moves
+// only volumes that are inactive or exclusively active on this node, whose name is node. The returned error lists each
+// logical volume that remains, with the reason.
 //
-// What a crash leaves after each step, and what the same call again makes of it:
+// Repeating the call after a crash continues the work. A crash after each step leaves:
 //
-//	lvm.written     the disk, which gets nothing new: goes on, and pvchange --allocatable y takes it back
-//	pvmove.turn     the turn, which keeps other nodes from moving anything: goes on
-//	pvmove.started  a move that LVM's own daemon ends, or goes on with when the volume is activated next; one that was
-//	                off stays active here, until lvchange -an
-func (g *Group) Empty(ctx context.Context, disk, node string, told func(volume string, done, size int64)) error {
-	return g.failed("pvmove", "", g.empty(ctx, disk, node, told))
+//	lvm.written     a non-allocatable PV; "pvchange --allocatable y" reverts that
+//	pvmove.turn     this node's tag on the VG, which prevents other nodes from moving volumes
+//	pvmove.started  a move that lvmpolld completes, or resumes at the volume's next activation; a volume that was
+//	                inactive stays active on this node until "lvchange -an"
+func (g *Group) EvacuatePV(ctx context.Context, pv, node string, progress MoveProgress) error {
+	return g.failed("pvmove", "", g.evacuate(ctx, pv, node, progress))
 }
 
-func (g *Group) empty(ctx context.Context, disk, node string, told func(string, int64, int64)) (err error) {
+func (g *Group) evacuate(ctx context.Context, pv, node string, progress MoveProgress) (err error) {
 	info, err := g.readInfo(ctx)
 	if err != nil {
 		return err
 	}
 	switch {
-	case info.LockManager == managerNone: // LVM moves all volumes, and knows of no other node
-		return fmt.Errorf("it has no lock manager: first run \"vgchange --deltag %s %s\", because pvmove frees extents without wiping them; then type pvmove %s on one node, but only while no volume of the group is active on another one, and no verb runs; VMs there would go on writing to the old disk, and lose that", lvm.TagClean, g.name, disk)
+	case info.LockManager == managerNone: // LVM would move all volumes, including those that other nodes use
+		return fmt.Errorf("the volume group has no lock manager: first run \"vgchange --deltag %s %s\", because pvmove frees extents without wiping them; then run \"pvmove %s\" on one node, but only while no volume of the group is active on another node and no driver action is running; a VM on another node would keep writing to the old extents and lose that data", lvm.TagClean, g.name, pv)
 	case !byLVMLockd(info.LockManager):
 		if _, err := g.tagGroup(ctx, nil, lvm.NewTags(lvm.TagClean)); err != nil { // pvmove frees extents without wiping them
 			return err
 		}
-		return fmt.Errorf("its lock manager is %s, and not lvmlockd: type pvmove %s on each node in turn, never on two at once", info.LockManager, disk)
+		return fmt.Errorf("the lock manager is %s, not lvmlockd: run \"pvmove %s\" on each node in turn, never on two nodes at once", info.LockManager, pv)
 	}
-	path, err := g.retire(ctx, disk)
+	path, err := g.forbidAllocation(ctx, pv)
 	if err != nil {
 		return err
 	}
-	if err := g.takeTurn(ctx, node); err != nil {
+	if err := g.claimMoves(ctx, node); err != nil {
 		return err
 	}
 	failpoint.Hit("pvmove.turn")
 	defer func() {
 		ctx, cancel := g.outlasting(ctx)
 		defer cancel()
-		_, untagErr := g.tagGroup(ctx, nil, lvm.NewTags(turn+"="+node))
+		_, untagErr := g.tagGroup(ctx, nil, lvm.NewTags(tagMovingNode+"="+node))
 		err = errors.Join(err, untagErr)
 	}()
-	return g.moveAll(ctx, path, told)
+	return g.moveAll(ctx, path, progress)
 }
 
-// moveAll looks again after each volume: some go meanwhile, or get another name.
-func (g *Group) moveAll(ctx context.Context, disk string, told func(string, int64, int64)) error {
-	var left []error
+// moveAll moves every movable volume off pv and returns an error that lists the others. It reads the PV's usage again
+// after each volume, because volumes may be removed or renamed in the meantime.
+func (g *Group) moveAll(ctx context.Context, pv string, progress MoveProgress) error {
+	var remaining []error
 	for tried := map[string]bool{}; ; {
-		now, err := g.placed(ctx, disk)
+		now, err := g.readUsage(ctx, pv)
 		if err != nil {
 			return err
 		}
-		if now.moving != "" { // no other one may begin before it has ended
-			err := g.moveOff(ctx, now.moving, disk, told)
-			if errors.Is(err, errStands) {
-				err = g.opt.Sleep(ctx, giveWay)
+		if now.moving != "" { // this move must end before another move can start
+			err := g.moveVolume(ctx, now.moving, pv, progress)
+			if errors.Is(err, errMoveStalled) {
+				err = g.opt.Sleep(ctx, takeoverWait)
 			}
 			if err != nil {
 				return err
@@ -104,30 +110,30 @@ func (g *Group) moveAll(ctx context.Context, disk string, told func(string, int6
 		}
 		name := now.volumes[next]
 		tried[name] = true
-		err = g.moveOff(ctx, name, disk, told)
-		if errors.Is(err, errStands) {
-			err = g.opt.Sleep(ctx, giveWay)
+		err = g.moveVolume(ctx, name, pv, progress)
+		if errors.Is(err, errMoveStalled) {
+			err = g.opt.Sleep(ctx, takeoverWait)
 		}
 		if ctx.Err() != nil || errors.Is(err, lvm.ErrUnknownOutcome) {
 			return err
 		}
 		if !errors.Is(err, lvm.ErrNotFound) {
-			left = append(left, err)
+			remaining = append(remaining, err)
 		}
 	}
-	if err := errors.Join(left...); err != nil {
-		return fmt.Errorf("not all has moved; on the nodes that have these volumes type the same:\n%w", err)
+	if err := errors.Join(remaining...); err != nil {
+		return fmt.Errorf("some volumes were not moved; if another node has locked a volume, run the same command on that node:\n%w", err)
 	}
 	return nil
 }
 
-// retire has LVM put nothing new on the disk, and gives LVM's name for it.
-func (g *Group) retire(ctx context.Context, disk string) (string, error) {
-	if !strings.HasPrefix(disk, "/dev/") {
-		return "", fmt.Errorf("disk %q: name it by its path, as pvs does", disk)
+// forbidAllocation marks pv as non-allocatable and returns the path by which LVM reports it.
+func (g *Group) forbidAllocation(ctx context.Context, pv string) (string, error) {
+	if !strings.HasPrefix(pv, "/dev/") {
+		return "", fmt.Errorf("invalid physical volume %q: specify its path, as listed by pvs", pv)
 	}
 	fields := []string{"pv_name", "vg_name", "pv_allocatable"}
-	result, err := g.lvm(ctx, run.Cmd{Path: "pvs", Args: append(reportArgs(fields), disk)})
+	result, err := g.lvm(ctx, run.Cmd{Path: "pvs", Args: append(reportArgs(fields), pv)})
 	if err != nil {
 		return "", err
 	}
@@ -136,7 +142,7 @@ func (g *Group) retire(ctx context.Context, disk string) (string, error) {
 		return "", err
 	}
 	if len(rows) != 1 || rows[0]["vg_name"] != g.name {
-		return "", fmt.Errorf("%s is no disk of the group: pvs lists these", disk)
+		return "", fmt.Errorf("%s is not a physical volume of this volume group: run pvs to list them", pv)
 	}
 	path := rows[0]["pv_name"]
 	if rows[0]["pv_allocatable"] == "" {
@@ -145,76 +151,79 @@ func (g *Group) retire(ctx context.Context, disk string) (string, error) {
 	return path, g.write(ctx, "pvchange", "--allocatable", "n", path)
 }
 
-// takeTurn puts this node's tag on the group, and then looks for those of others: of two that begin at once at least
-// one sees the other. What is left on the disk is not zero, so the group's free space is not known to be any more.
-func (g *Group) takeTurn(ctx context.Context, node string) error {
-	mine := turn + "=" + node
+// claimMoves adds this node's tag to the VG and returns ErrLocked if another node's tag is present. It adds the tag
+// before it checks, so that at least one of two concurrent nodes sees the other. It also clears the VG's clean tag,
+// because pvmove frees extents without wiping them.
+func (g *Group) claimMoves(ctx context.Context, node string) error {
+	mine := tagMovingNode + "=" + node
 	info, err := g.tagGroup(ctx, lvm.NewTags(mine), lvm.NewTags(lvm.TagClean))
 	if err != nil {
 		return err
 	}
-	others := info.Tags.Of(turn).Without(mine)
+	others := info.Tags.Of(tagMovingNode).Without(mine)
 	if len(others) == 0 {
 		return nil
 	}
 	_, err = g.tagGroup(ctx, nil, lvm.NewTags(mine))
-	return errors.Join(fmt.Errorf("%w: %s moves volumes; type this again when that has ended. If nothing runs there: vgchange --deltag %s %s",
-		lvm.ErrLocked, others.Get(turn), others[0], g.name), err)
+	return errors.Join(fmt.Errorf("%w: %s is moving volumes; repeat the command when that node has finished; if no move is running on that node, run \"vgchange --deltag %s %s\"",
+		lvm.ErrLocked, others.Get(tagMovingNode), others[0], g.name), err)
 }
 
-// placement is what is on a disk.
-type placement struct {
-	volumes []string // LVM's own in brackets
-	moving  string   // the volume that is just moved off it
-	percent float64  // of that one
+// pvUsage lists the logical volumes on a physical volume.
+type pvUsage struct {
+	volumes []string // LVM's hidden volumes are in brackets
+	moving  string   // the volume that is being moved off the PV, if any
+	percent float64  // progress of that move
 }
 
-// placed reads lvs --all: a volume that is moved is on [pvmove0], and that on both disks.
-func (g *Group) placed(ctx context.Context, disk string) (placement, error) {
+// readUsage returns the usage of pv. In "lvs --all", a volume that is being moved is on a mirror such as [pvmove0],
+// which is on both the source and the destination PV.
+func (g *Group) readUsage(ctx context.Context, pv string) (pvUsage, error) {
 	fields := []string{"lv_name", "devices", "move_pv", "copy_percent"}
 	result, err := g.lvm(ctx, run.Cmd{Path: "lvs", Args: append(reportArgs(fields), "--all", g.name)})
 	if err != nil {
-		return placement{}, err
+		return pvUsage{}, err
 	}
 	rows, err := parseReport(result.Stdout, "lv", fields)
 	if err != nil {
-		return placement{}, err
+		return pvUsage{}, err
 	}
-	var p placement
-	mover := ""
+	var p pvUsage
+	mirror := ""
 	for _, r := range rows {
 		switch {
-		case r["move_pv"] == disk:
-			mover = strings.Trim(r["lv_name"], "[]")
+		case r["move_pv"] == pv:
+			mirror = strings.Trim(r["lv_name"], "[]")
 			if p.percent, err = strconv.ParseFloat(cmp.Or(r["copy_percent"], "0"), 64); err != nil {
-				return placement{}, &ReportError{Field: "copy_percent", Value: r["copy_percent"], Cause: "not a number"}
+				return pvUsage{}, &ReportError{Field: "copy_percent", Value: r["copy_percent"], Cause: "not a number"}
 			}
-		case isOn(r, disk) && !slices.Contains(p.volumes, r["lv_name"]): // a row for each of its pieces
+		case isOn(r, pv) && !slices.Contains(p.volumes, r["lv_name"]): // lvs prints one row per segment
 			p.volumes = append(p.volumes, r["lv_name"])
 		}
 	}
 	for _, r := range rows {
-		if mover != "" && isOn(r, mover) {
+		if mirror != "" && isOn(r, mirror) {
 			p.moving = r["lv_name"]
 		}
 	}
 	return p, nil
 }
 
-// isOn reads /dev/sda(0),/dev/sdb(75).
+// isOn reports whether the row's devices field, such as "/dev/sda(0),/dev/sdb(75)", contains device.
 func isOn(r row, device string) bool {
-	return slices.ContainsFunc(strings.Split(r["devices"], ","), func(piece string) bool {
-		name, _, _ := strings.Cut(piece, "(")
+	return slices.ContainsFunc(strings.Split(r["devices"], ","), func(extent string) bool {
+		name, _, _ := strings.Cut(extent, "(")
 		return name == device
 	})
 }
 
-func (g *Group) moveOff(ctx context.Context, name, disk string, told func(string, int64, int64)) error {
+// moveVolume moves one volume off pv and waits for the move to end. A volume that was inactive is inactive afterwards.
+func (g *Group) moveVolume(ctx context.Context, name, pv string, progress MoveProgress) error {
 	switch {
 	case name == "[lvmlock]":
-		return fmt.Errorf("%s has sanlock's leases, which LVM does not move: lvmlockd(8) says how to take such a disk out while the group is not in use", disk)
+		return fmt.Errorf("%s holds sanlock's leases, which LVM does not move: see lvmlockd(8) for how to remove the physical volume while the volume group is not in use", pv)
 	case strings.HasPrefix(name, "["):
-		return fmt.Errorf("%s is a part of a volume that the suite does not know: move that one by hand, with pvmove --name", name)
+		return fmt.Errorf("%s is part of a volume type that one-clvm does not manage: move that volume with \"pvmove --name\"", name)
 	}
 	g.latest.forget()
 	_, err := g.change(ctx, "move", name, func(before state) (lvm.Volume, error) {
@@ -223,21 +232,21 @@ func (g *Group) moveOff(ctx context.Context, name, disk string, told func(string
 			return v, err
 		}
 		if v.Origin != "" && !v.Moving { // a snapshot has no lock of its own that would keep other nodes out
-			return v, fmt.Errorf("snapshots are not moved, because another node may be using them: delete this snapshot of %s (for a CLONE=snapshot disk, terminate its VM; for a backup, wait until it ends), then repeat the command", v.Origin)
+			return v, fmt.Errorf("snapshots are not moved, because another node may be using them: delete this snapshot of %s (for a CLONE=snapshot pv, terminate its VM; for a backup, wait until it ends), then repeat the command", v.Origin)
 		}
 		if v.Mode == lvm.Shared {
-			return v, fmt.Errorf("%w: it is active shared, as the homes of VMs are, and LVM moves it only while one node has it: unmount it on all nodes, lvchange -an it there, and type this again", lvm.ErrNotExclusive)
+			return v, fmt.Errorf("%w: LVM cannot move a volume that is active in shared mode, such as the shared file system: unmount it on all nodes, deactivate it on each node with \"lvchange -an\", then repeat the command", lvm.ErrNotExclusive)
 		}
-		if v.Mode == lvm.Off && v.Moving { // a move that is gone on with activates only its own mirror
+		if v.Mode == lvm.Off && v.Moving { // resuming a move activates only the mirror
 			if err := g.setMode(ctx, before.info.LockManager, cmp.Or(v.Origin, name), lvm.Exclusive); err != nil {
 				return v, err
 			}
 		}
-		if err := g.explain(ctx, name, g.write(ctx, "pvmove", "--background", "--interval", moveSeconds, "--name", name, disk)); err != nil {
-			return v, g.unlocked(ctx, before.info.LockManager, v, err)
+		if err := g.explain(ctx, name, g.write(ctx, "pvmove", "--background", "--interval", moveSeconds, "--name", name, pv)); err != nil {
+			return v, g.unlockAfterFailure(ctx, before.info.LockManager, v, err)
 		}
 		failpoint.Hit("pvmove.started")
-		err = g.awaitMove(ctx, v, disk, told)
+		err = g.awaitMove(ctx, v, pv, progress)
 		if v.Mode == lvm.Off {
 			ctx, cancel := g.outlasting(ctx)
 			defer cancel()
@@ -248,40 +257,41 @@ func (g *Group) moveOff(ctx context.Context, name, disk string, told func(string
 	return err
 }
 
-// errStands: LVM moves only what is active.
-var errStands = errors.New("the volume was deactivated while it was moved")
+// errMoveStalled reports that a move cannot progress, because LVM moves only active volumes.
+var errMoveStalled = errors.New("the volume was deactivated during its move")
 
-func (g *Group) awaitMove(ctx context.Context, v lvm.Volume, disk string, told func(string, int64, int64)) error {
+// awaitMove polls until the volume has left pv, and reports the progress.
+func (g *Group) awaitMove(ctx context.Context, v lvm.Volume, pv string, progress MoveProgress) error {
 	for {
-		now, err := g.placed(ctx, disk)
+		now, err := g.readUsage(ctx, pv)
 		switch {
 		case err != nil:
 			return err
 		case now.moving == v.Name:
-			told(v.Name, int64(now.percent/100*float64(v.Size)), v.Size)
-			if err := g.stillActive(ctx, v.Name); err != nil {
+			progress(v.Name, int64(now.percent/100*float64(v.Size)), v.Size)
+			if err := g.checkStillActive(ctx, v.Name); err != nil {
 				return err
 			}
 		case slices.Contains(now.volumes, v.Name):
-			return fmt.Errorf("%w: it is still on %s; the log of lvmpolld on this node says why", ErrNoEffect, disk)
+			return fmt.Errorf("%w: the volume is still on %s; see the log of lvmpolld on this node for the cause", ErrNoEffect, pv)
 		default:
-			told(v.Name, v.Size, v.Size)
+			progress(v.Name, v.Size, v.Size)
 			return nil
 		}
 		if err := g.opt.Sleep(ctx, moveInterval); err != nil {
-			return fmt.Errorf("%w; type this again to go on with the move", err)
+			return fmt.Errorf("%w; repeat the command to resume the move", err)
 		}
 	}
 }
 
-// stillActive is errStands for a volume that is not, or has another name by now.
-func (g *Group) stillActive(ctx context.Context, name string) error {
+// checkStillActive returns errMoveStalled if the volume has been deactivated or renamed.
+func (g *Group) checkStillActive(ctx context.Context, name string) error {
 	now, err := g.readAgain(ctx)
 	if err != nil {
 		return err
 	}
 	if v, err := now.find(name); err != nil || v.Mode == lvm.Off {
-		return errStands
+		return errMoveStalled
 	}
 	return nil
 }

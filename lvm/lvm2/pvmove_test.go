@@ -34,10 +34,10 @@ func used(t *testing.T) *cluster {
 	return c
 }
 
-// emptied gives the names of the volumes that a node has moved.
-func emptied(t *testing.T, g *lvm2.Group, node string) (moved []string, err error) {
+// evacuate runs EvacuatePV on a node and returns the names of the moved volumes.
+func evacuate(t *testing.T, g *lvm2.Group, node string) (moved []string, err error) {
 	t.Helper()
-	err = g.Empty(t.Context(), oldDisk, node, func(volume string, done, size int64) {
+	err = g.EvacuatePV(t.Context(), oldDisk, node, func(volume string, done, size int64) {
 		if done == size {
 			moved = append(moved, volume)
 		}
@@ -46,25 +46,25 @@ func emptied(t *testing.T, g *lvm2.Group, node string) (moved []string, err erro
 }
 
 // Each node moves what it has, and the first one what is off; what both have is left, with what to do.
-func TestEmpty(t *testing.T) {
+func TestEvacuatePV(t *testing.T) {
 	c := used(t)
 	release := c.hostA.Open(vg, "lv-one-1-0")
 	defer release()
-	moved, err := emptied(t, c.a, "a")
+	moved, err := evacuate(t, c.a, "a")
 	assert.ElementsMatch(t, []string{"lv-one-1-0", "lv-oneimg-7"}, moved)
 	require.ErrorIs(t, err, lvm.ErrLocked)
 	assert.ErrorContains(t, err, "vg-one/lv-one-2-0")
 	assert.ErrorContains(t, err, "vg-one/home")
 	assert.ErrorContains(t, err, "unmount it on all nodes")
 
-	moved, err = emptied(t, c.b, "b")
+	moved, err = evacuate(t, c.b, "b")
 	assert.Equal(t, []string{"lv-one-2-0"}, moved)
 	assert.ErrorContains(t, err, "vg-one/home")
 	for _, g := range []*lvm2.Group{c.a, c.b} {
 		_, err := g.Activate(t.Context(), "home", lvm.Off)
 		require.NoError(t, err)
 	}
-	moved, err = emptied(t, c.b, "b")
+	moved, err = evacuate(t, c.b, "b")
 	require.NoError(t, err)
 	assert.Equal(t, []string{"home"}, moved)
 
@@ -80,10 +80,10 @@ func TestEmpty(t *testing.T) {
 }
 
 // A volume is deleted while others move: it has another name, and is still there.
-func TestEmptyFollowsNames(t *testing.T) {
+func TestEvacuatePVFollowsNames(t *testing.T) {
 	c := used(t)
 	var moved []string
-	_ = c.a.Empty(t.Context(), oldDisk, "a", func(volume string, done, size int64) {
+	_ = c.a.EvacuatePV(t.Context(), oldDisk, "a", func(volume string, done, size int64) {
 		if done < size {
 			return
 		}
@@ -95,11 +95,11 @@ func TestEmptyFollowsNames(t *testing.T) {
 }
 
 // A VM is powered off while its disk moves, or the last copy of an image ends.
-func TestEmptyGoesOnWithoutTheVM(t *testing.T) {
+func TestEvacuatePVContinuesAfterVMStops(t *testing.T) {
 	c := used(t)
 	var moved []string
 	off := false
-	err := c.a.Empty(t.Context(), oldDisk, "a", func(volume string, done, size int64) {
+	err := c.a.EvacuatePV(t.Context(), oldDisk, "a", func(volume string, done, size int64) {
 		switch {
 		case done == size:
 			moved = append(moved, volume)
@@ -118,10 +118,10 @@ func TestEmptyGoesOnWithoutTheVM(t *testing.T) {
 }
 
 // A volume that was off, and does not fit on the other disks, stays nobody's.
-func TestEmptyWithoutRoom(t *testing.T) {
+func TestEvacuatePVWithoutSpace(t *testing.T) {
 	c := used(t)
 	c.hostA.Inject(lvmfake.Fault{Program: "pvmove", Calls: -1, Status: 5, Stderr: "  Insufficient free space\n"})
-	moved, err := emptied(t, c.a, "a")
+	moved, err := evacuate(t, c.a, "a")
 	require.ErrorContains(t, err, "Insufficient free space")
 	assert.Empty(t, moved)
 	last := ""
@@ -141,7 +141,7 @@ func TestOneNodeMoves(t *testing.T) {
 	} {
 		c := used(t)
 		begun(c)
-		moved, err := emptied(t, c.b, "b")
+		moved, err := evacuate(t, c.b, "b")
 		require.ErrorIs(t, err, lvm.ErrLocked, name)
 		assert.Empty(t, moved, name)
 		assert.False(t, c.store.Torn(), name)
@@ -149,8 +149,8 @@ func TestOneNodeMoves(t *testing.T) {
 		require.NoError(t, err)
 		assert.NotContains(t, info.Tags, "one-clvm-pvmove=b", name)
 
-		_, _ = emptied(t, c.a, "a") // the first one goes on
-		moved, _ = emptied(t, c.b, "b")
+		_, _ = evacuate(t, c.a, "a") // the first one goes on
+		moved, _ = evacuate(t, c.b, "b")
 		assert.Equal(t, []string{"lv-one-2-0"}, moved, name)
 	}
 }
@@ -167,14 +167,14 @@ func TestNoMigrationWhileMoving(t *testing.T) {
 	assert.Equal(t, lvm.Exclusive, v.Mode)
 }
 
-func TestEmptyRefuses(t *testing.T) {
+func TestEvacuatePVRefuses(t *testing.T) {
 	for lockType, disks := range map[string]map[string]string{
-		lvmfake.LockDLM:  {"/dev/sdc": "physical volume", "sdb": "by its path", "--version": "by its path"},
-		lvmfake.LockNone: {oldDisk: "type pvmove /dev/sdb on one node, but only while no volume of the group is active on another one"},
+		lvmfake.LockDLM:  {"/dev/sdc": "physical volume", "sdb": "specify its path", "--version": "specify its path"},
+		lvmfake.LockNone: {oldDisk: "run \"pvmove /dev/sdb\" on one node, but only while no volume of the group is active on another node"},
 	} {
 		for disk, want := range disks {
 			c := newCluster(lockType)
-			err := c.a.Empty(t.Context(), disk, "a", func(string, int64, int64) {})
+			err := c.a.EvacuatePV(t.Context(), disk, "a", func(string, int64, int64) {})
 			require.ErrorContains(t, err, want, disk)
 			assert.Empty(t, c.hostA.Writers(), disk)
 		}
@@ -195,7 +195,7 @@ func TestSnapshotsAreNeverMoved(t *testing.T) {
 	_, err := c.a.Snapshot(t.Context(), lvm.SnapshotRequest{Name: snapshot, Origin: "lv-one-1-0"})
 	require.NoError(t, err)
 	for node, g := range map[string]*lvm2.Group{"a": c.a, "b": c.b} {
-		moved, err := emptied(t, g, node)
+		moved, err := evacuate(t, g, node)
 		assert.NotContains(t, moved, snapshot)
 		assert.ErrorContains(t, err, snapshot+": snapshots are not moved")
 	}
@@ -203,13 +203,13 @@ func TestSnapshotsAreNeverMoved(t *testing.T) {
 
 // LVM's own pvmove frees extents without wiping them.
 func TestCleanTagGoesBeforeLVMsOwnPVMove(t *testing.T) {
-	_, err := emptied(t, newCluster(lvmfake.LockNone).a, "a")
+	_, err := evacuate(t, newCluster(lvmfake.LockNone).a, "a")
 	assert.ErrorContains(t, err, "vgchange --deltag one-clvm-clean vg-one")
 
 	c := newCluster(lvmfake.LockCLVMD)
 	_, err = c.a.TagGroup(t.Context(), lvm.NewTags(lvm.TagClean), nil)
 	require.NoError(t, err)
-	_, err = emptied(t, c.a, "a")
+	_, err = evacuate(t, c.a, "a")
 	require.ErrorContains(t, err, "pvmove "+oldDisk)
 	info, err := c.a.Info(t.Context())
 	require.NoError(t, err)

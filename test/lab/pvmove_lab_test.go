@@ -56,7 +56,7 @@ func TestPVMove(t *testing.T) {
 	killed("lvm.written", command[2:]...) // the disk gets nothing new from then on
 	killed("pvmove.turn", command[2:]...)
 	_, err = two.Output(t.Context(), command...)
-	require.ErrorContains(t, err, "node1 moves volumes")
+	require.ErrorContains(t, err, "node1 is moving volumes")
 	killed("pvmove.started", command[2:]...)
 	said, err := one.Output(t.Context(), command...)
 	require.ErrorContains(t, err, "move "+cluster.Group+"/"+large+": volume is locked by another node")
