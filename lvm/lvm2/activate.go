@@ -31,6 +31,9 @@ func (g *Group) Activate(ctx context.Context, name string, mode lvm.Mode) (lvm.V
 		if err := g.checkActivation(ctx, before, volume, mode); err != nil {
 			return lvm.Volume{}, err
 		}
+		if err := g.prepareMovingSnapshots(ctx, before, volume, mode); err != nil {
+			return lvm.Volume{}, err
+		}
 		if err := g.letGo(ctx, before, volume, mode); err != nil {
 			return lvm.Volume{}, err
 		}

@@ -1,5 +1,7 @@
 package lvm2
 
+import "strings"
+
 // attributes is what lv_attr says of the volume's device on this node.
 type attributes struct {
 	Active  bool // device-mapper has a device for it
@@ -24,6 +26,11 @@ func decodeAttributes(attr string) (attributes, error) {
 		return attributes{}, &ReportError{Field: "lv_attr", Value: attr, Cause: "too short"}
 	}
 	var a attributes
+	if strings.HasPrefix(attr, "s") && attr[attributePolicy] == 'I' && attr[attributeState:attributeOpen+1] == "XX" {
+		// A failed activation of a snapshot that is being moved leaves a device without a table, which LVM cannot query
+		// and nobody can open. If device-mapper itself fails, the origin's attributes still cause an error.
+		return attributes{Active: true, Moving: true}, nil
+	}
 	switch attr[attributeState] {
 	case '-', 'h': // inactive, historical
 	case 'a', 's', // active, suspended

@@ -133,13 +133,17 @@ func (g *Group) alone(ctx context.Context, before state, volume lvm.Volume, afte
 	if volume.Mode != lvm.Shared || !byLVMLockd(before.info.LockManager) {
 		return fn()
 	}
-	return g.during(ctx, before.info.LockManager, volume, lvm.Exclusive, after, fn)
+	return g.during(ctx, before, volume, lvm.Exclusive, after, fn)
 }
 
 // during runs a change of a volume that is in another mode meanwhile, and then brings it back, under the
 // name after when the change renamed it. The context may have ended with the change: else the volume
 // would stay locked to this node.
-func (g *Group) during(ctx context.Context, manager string, volume lvm.Volume, mode lvm.Mode, after string, fn func() error) error {
+func (g *Group) during(ctx context.Context, before state, volume lvm.Volume, mode lvm.Mode, after string, fn func() error) error {
+	manager := before.info.LockManager
+	if err := g.abortSnapshotMoves(ctx, before, volume); err != nil { // the volume is activated before or after fn
+		return err
+	}
 	if err := g.setMode(ctx, manager, volume.Name, mode); err != nil {
 		return err
 	}

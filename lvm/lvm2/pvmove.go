@@ -24,7 +24,7 @@ import (
 //   - A volume that is being moved can be activated on two nodes, and each node overwrites the other node's writes.
 //     Activate therefore refuses shared activation of such a volume.
 //   - A snapshot has no lock of its own, so any node can move it while another node writes to the old extents.
-//     EvacuatePV therefore never moves snapshots.
+//     EvacuatePV therefore never moves snapshots, and aborts a snapshot's move that it finds (see snapshotmove.go).
 
 // tagMovingNode is the key of the VG tag that names the only node that may move volumes.
 const tagMovingNode = "one-clvm-pvmove"
@@ -63,7 +63,7 @@ func (g *Group) evacuate(ctx context.Context, pv, node string, progress MoveProg
 	case info.LockManager == managerNone: // LVM would move all volumes, including those that other nodes use
 		return fmt.Errorf("the volume group has no lock manager: first run \"vgchange --deltag %s %s\", because pvmove frees extents without wiping them; then run \"pvmove %s\" on one node, but only while no volume of the group is active on another node and no driver action is running; a VM on another node would keep writing to the old extents and lose that data", lvm.TagClean, g.name, pv)
 	case !byLVMLockd(info.LockManager):
-		if _, err := g.tagGroup(ctx, nil, lvm.NewTags(lvm.TagClean)); err != nil { // pvmove frees extents without wiping them
+		if err := g.clearCleanTag(ctx); err != nil { // pvmove frees extents without wiping them
 			return err
 		}
 		return fmt.Errorf("the lock manager is %s, not lvmlockd: run \"pvmove %s\" on each node in turn, never on two nodes at once", info.LockManager, pv)
@@ -179,12 +179,7 @@ type pvUsage struct {
 // readUsage returns the usage of pv. In "lvs --all", a volume that is being moved is on a mirror such as [pvmove0],
 // which is on both the source and the destination PV.
 func (g *Group) readUsage(ctx context.Context, pv string) (pvUsage, error) {
-	fields := []string{"lv_name", "devices", "move_pv", "copy_percent"}
-	result, err := g.lvm(ctx, run.Cmd{Path: "lvs", Args: append(reportArgs(fields), "--all", g.name)})
-	if err != nil {
-		return pvUsage{}, err
-	}
-	rows, err := parseReport(result.Stdout, "lv", fields)
+	rows, err := g.reportAll(ctx, []string{"lv_name", "devices", "move_pv", "copy_percent"})
 	if err != nil {
 		return pvUsage{}, err
 	}
@@ -209,6 +204,15 @@ func (g *Group) readUsage(ctx context.Context, pv string) (pvUsage, error) {
 	return p, nil
 }
 
+// reportAll returns the rows of "lvs --all", which include hidden volumes.
+func (g *Group) reportAll(ctx context.Context, fields []string) ([]row, error) {
+	result, err := g.lvm(ctx, run.Cmd{Path: "lvs", Args: append(reportArgs(fields), "--all", g.name)})
+	if err != nil {
+		return nil, err
+	}
+	return parseReport(result.Stdout, "lv", fields)
+}
+
 // isOn reports whether the row's devices field, such as "/dev/sda(0),/dev/sdb(75)", contains device.
 func isOn(r row, device string) bool {
 	return slices.ContainsFunc(strings.Split(r["devices"], ","), func(extent string) bool {
@@ -218,6 +222,7 @@ func isOn(r row, device string) bool {
 }
 
 // moveVolume moves one volume off pv and waits for the move to end. A volume that was inactive is inactive afterwards.
+// For a snapshot that is already being moved, it aborts the move instead.
 func (g *Group) moveVolume(ctx context.Context, name, pv string, progress MoveProgress) error {
 	switch {
 	case name == "[lvmlock]":
@@ -234,11 +239,16 @@ func (g *Group) moveVolume(ctx context.Context, name, pv string, progress MovePr
 		if v.Origin != "" && !v.Moving { // a snapshot has no lock of its own that would keep other nodes out
 			return v, fmt.Errorf("snapshots are not moved, because another node may be using them: delete this snapshot of %s (for a CLONE=snapshot pv, terminate its VM; for a backup, wait until it ends), then repeat the command", v.Origin)
 		}
+		if origin := cmp.Or(v.Origin, name); before.hasMovingSnapshot(origin) {
+			if err := g.abortMovesKeepingMode(ctx, before, origin); err != nil || v.Origin != "" {
+				return v, err
+			}
+		}
 		if v.Mode == lvm.Shared {
 			return v, fmt.Errorf("%w: LVM cannot move a volume that is active in shared mode, such as the shared file system: unmount it on all nodes, deactivate it on each node with \"lvchange -an\", then repeat the command", lvm.ErrNotExclusive)
 		}
 		if v.Mode == lvm.Off && v.Moving { // resuming a move activates only the mirror
-			if err := g.setMode(ctx, before.info.LockManager, cmp.Or(v.Origin, name), lvm.Exclusive); err != nil {
+			if err := g.setMode(ctx, before.info.LockManager, name, lvm.Exclusive); err != nil {
 				return v, err
 			}
 		}
@@ -250,11 +260,26 @@ func (g *Group) moveVolume(ctx context.Context, name, pv string, progress MovePr
 		if v.Mode == lvm.Off {
 			ctx, cancel := g.outlasting(ctx)
 			defer cancel()
-			err = errors.Join(err, g.setMode(ctx, before.info.LockManager, cmp.Or(v.Origin, name), lvm.Off))
+			err = errors.Join(err, g.setMode(ctx, before.info.LockManager, name, lvm.Off))
 		}
 		return v, err
 	})
 	return err
+}
+
+// abortMovesKeepingMode aborts the moves of an origin's snapshots. The origin stays active only if this node had it
+// exclusively active before.
+func (g *Group) abortMovesKeepingMode(ctx context.Context, before state, name string) error {
+	origin, err := before.find(name)
+	if err != nil {
+		return err
+	}
+	if err := g.abortSnapshotMoves(ctx, before, origin); err != nil || origin.Mode == lvm.Exclusive {
+		return err
+	}
+	ctx, cancel := g.outlasting(ctx)
+	defer cancel()
+	return g.setMode(ctx, before.info.LockManager, name, lvm.Off)
 }
 
 // errMoveStalled reports that a move cannot progress, because LVM moves only active volumes.

@@ -186,6 +186,7 @@ func TestDecodeAttributes(t *testing.T) {
 		"swi-m-s---": {Active: true}, "swi-M-s---": {Active: true},
 		"twi-cotz--": {Active: true, Open: true}, "twi-C-tz--": {Active: true},
 		"Vwi-h-----": {},
+		"swI-XXs---": {Active: true, Moving: true},
 	} {
 		got, err := decodeAttributes(attr)
 		require.NoError(t, err, attr)

@@ -77,7 +77,7 @@ func (g *Group) inactive(ctx context.Context, before state, volume lvm.Volume, f
 	if err := g.checkActivation(ctx, before, volume, lvm.Off); err != nil {
 		return err
 	}
-	return g.during(ctx, before.info.LockManager, volume, lvm.Off, volume.Name, fn)
+	return g.during(ctx, before, volume, lvm.Off, volume.Name, fn)
 }
 
 // withOrigin runs a change of a snapshot while its origin is active exclusively on this
@@ -96,7 +96,7 @@ func (g *Group) withOrigin(ctx context.Context, before state, volume lvm.Volume,
 	if origin.Mode == lvm.Exclusive {
 		return fn()
 	}
-	return g.during(ctx, manager, origin, lvm.Exclusive, origin.Name, func() error {
+	return g.during(ctx, before, origin, lvm.Exclusive, origin.Name, func() error {
 		_, err := g.verified(ctx, origin.Name, notIn(lvm.Exclusive))
 		if errors.Is(err, ErrNoEffect) { // clvmd says yes to more than it does
 			return fmt.Errorf("its origin %s: %w: %w", origin.Name, lvm.ErrLocked, err)

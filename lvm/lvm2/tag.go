@@ -55,6 +55,12 @@ func (g *Group) TagGroup(ctx context.Context, add, del lvm.Tags) (lvm.GroupInfo,
 	return info, g.failed("tag", "", err)
 }
 
+// clearCleanTag removes the tag that marks the VG's free space as zero. Call it before freeing extents that are not wiped.
+func (g *Group) clearCleanTag(ctx context.Context) error {
+	_, err := g.tagGroup(ctx, nil, lvm.NewTags(lvm.TagClean))
+	return err
+}
+
 func (g *Group) tagGroup(ctx context.Context, add, del lvm.Tags) (lvm.GroupInfo, error) {
 	info, err := g.readInfo(ctx)
 	args := tagArgs(info.Tags, add, del)

@@ -16,11 +16,11 @@ import (
 	"one-clvm/test/lab/profile"
 )
 
-// twoDisks makes the second half of the SAN's disk one of its own, as multipath makes disks, and starts the daemon that
-// ends moves, as distributions do.
+// twoDisks maps the second half of the LUN as a separate device, and configures LVM to complete moves through lvmpolld,
+// as distributions do. The caller starts lvmpolld.
 const twoDisks = `dmsetup create second --table '0 33554432 linear ` + cluster.GroupDevice + ` 33554432'
 sed -i 's/use_lvmpolld = 0/use_lvmpolld = 1/' /etc/lvm/lvm.conf
-lvmpolld`
+`
 
 // A disk of the SAN is emptied while its volumes are in use, by a program that is killed at each step first. A node dies
 // in the middle of a move: the next one ends it.
@@ -30,7 +30,7 @@ func TestPVMove(t *testing.T) {
 	s := &site{T: t, Cluster: c}
 	one, two := c.Nodes[0], c.Nodes[1]
 	for _, n := range c.Nodes {
-		c.Output(t, n, "sh", "-ec", twoDisks)
+		c.Output(t, n, "sh", "-ec", twoDisks+"lvmpolld")
 	}
 	c.Output(t, one, "pvresize", "-y", "--setphysicalvolumesize", "16g", cluster.GroupDevice)
 	c.Output(t, one, "vgextend", cluster.Group, "/dev/mapper/second")
