@@ -147,6 +147,7 @@ func TestRemoveRefuses(t *testing.T) {
 	n.group.put(t, "lv-one-42-0", "of another tool")
 	_, err = n.do(n.request(OpRemove), Transfer{})
 	assert.ErrorContains(t, err, "does not carry its tags")
+	assert.ErrorContains(t, err, "vgchange --deltag "+lvm.TagClean)
 	assert.Equal(t, []string{"lv-one-42-0"}, n.group.names())
 }
 

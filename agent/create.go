@@ -145,7 +145,7 @@ func (c *session) clearTheWay(ctx context.Context, g lvm.Group) error {
 	for _, v := range volumes {
 		switch {
 		case v.Name == name && !v.Tags.Has(lvm.TagOurs, lvm.KeyTag(lvm.TagVM, c.req.VM), lvm.KeyTag(lvm.TagDisk, c.req.Disk)):
-			return &lvm.Error{Op: "create", Group: g.Name(), Volume: name, Err: fmt.Errorf("%w and was not made by this suite (tags: %q): remove or rename it by hand", lvm.ErrExists, v.Tags)}
+			return &lvm.Error{Op: "create", Group: g.Name(), Volume: name, Err: fmt.Errorf("%w and was not made by this suite (tags: %q): rename it with lvrename, or, %s", lvm.ErrExists, v.Tags, lvm.RemovalAdvice(g.Name(), name))}
 		case c.isLent(v) && (c.req.Op != OpLink || v.Name != c.imageName()):
 			return &lvm.Error{Op: "create", Group: g.Name(), Volume: v.Name, Err: fmt.Errorf("%w: the VM uses this image in place as disk %d", lvm.ErrExists, c.req.Disk)}
 		case !c.isDisk(v) || v.IsSnapshot(): // they go with their disks

@@ -178,7 +178,7 @@ func (c *session) discardImage(ctx context.Context, g lvm.Group) error {
 		case v.Name != c.imageName():
 			continue
 		case !c.req.Image.isTagged(v):
-			return c.imageError("remove", fmt.Errorf("it is named as image %d but does not carry its tags (%q): look at it and remove it by hand", c.req.Image.ID, v.Tags))
+			return c.imageError("remove", fmt.Errorf("it is named as image %d but does not carry its tags (%q): %s", c.req.Image.ID, v.Tags, lvm.RemovalAdvice(g.Name(), v.Name)))
 		case v.Tags.Get(lvm.TagVM) != "" || v.Open:
 			return c.imageError("remove", fmt.Errorf("%w (tags: %q); if OpenNebula has no such VM any more: tm-clvm audit --repair", lvm.ErrInUse, v.Tags))
 		}

@@ -172,7 +172,7 @@ func (c *session) forgetSnapshots(ctx context.Context, g lvm.Group, volumes []lv
 			continue // giveBack removes it
 		}
 		if !s.Tags.Has(imageTags(c.req.Image)...) {
-			c.log("warn", "volume %s is a snapshot of image %d that was not made by this suite as one of it (tags: %q): it is kept; remove it by hand", s.Name, c.req.Image.ID, s.Tags)
+			c.log("warn", "volume %s is a snapshot of image %d that was not made by this suite as one of it (tags: %q): it is kept; %s", s.Name, c.req.Image.ID, s.Tags, lvm.RemovalAdvice(g.Name(), s.Name))
 			continue
 		}
 		if err := c.removeSnapshot(ctx, g, s); err != nil {

@@ -66,7 +66,7 @@ func (c *session) refuseForeign(g lvm.Group, v lvm.Volume) error {
 	if c.req.Disk != AllDisks && name.Disk != c.req.Disk {
 		return nil
 	}
-	return &lvm.Error{Op: "remove", Group: g.Name(), Volume: v.Name, Err: fmt.Errorf("it is named as a disk of VM %d but does not carry its tags (%q): look at it and remove it by hand", c.req.VM, v.Tags)}
+	return &lvm.Error{Op: "remove", Group: g.Name(), Volume: v.Name, Err: fmt.Errorf("it is named as a disk of VM %d but does not carry its tags (%q): %s", c.req.VM, v.Tags, lvm.RemovalAdvice(g.Name(), v.Name))}
 }
 
 func (c *session) removeLinks() error {

@@ -179,7 +179,7 @@ func discardable(ctx context.Context, g lvm.Group, volumes []lvm.Volume, v lvm.V
 func refuseForeignSnapshots(volumes []lvm.Volume, v lvm.Volume) error {
 	for _, s := range lvm.SnapshotsOf(volumes, v.Name) {
 		if !s.Tags.Has(lvm.TagOurs) {
-			return &lvm.Error{Op: "remove", Group: v.Group, Volume: v.Name, Err: fmt.Errorf("%w, and %s was not made by this suite (tags: %q): remove it by hand", lvm.ErrSnapshots, s.Name, s.Tags)}
+			return &lvm.Error{Op: "remove", Group: v.Group, Volume: v.Name, Err: fmt.Errorf("%w, and %s was not made by this suite (tags: %q): %s", lvm.ErrSnapshots, s.Name, s.Tags, lvm.RemovalAdvice(v.Group, s.Name))}
 		}
 	}
 	return nil

@@ -274,6 +274,7 @@ func TestDiskGoesWithItsSnapshots(t *testing.T) {
 	n.group.volumes[snapshot0].Tags = nil
 	_, err := n.do(n.request(OpRemove), Transfer{})
 	assert.ErrorContains(t, err, "not made by this suite")
+	assert.ErrorContains(t, err, "vgchange --deltag "+lvm.TagClean)
 	assert.Equal(t, []string{disk0, snapshot0}, n.group.names())
 }
 

@@ -32,6 +32,13 @@ const (
 // keeps groups' tags apart from volumes', but people use them: hence the longer name.)
 const TagClean = "one-clvm-clean"
 
+// RemovalAdvice returns the instruction for an operator who has to remove a volume manually. lvremove does not wipe
+// the extents that it frees, so the instruction clears TagClean first. It names the node because lvmlockd does not
+// prevent the removal of a snapshot that another node is using.
+func RemovalAdvice(group, volume string) string {
+	return fmt.Sprintf(`if the volume is not needed, run "vgchange --deltag %s %s && lvremove %[2]s/%s" on the node where it is active, or on any node if it is inactive`, TagClean, group, volume)
+}
+
 // Keys of the tags that have a value: KEY=VALUE.
 const (
 	TagVM     = "vm"    // VM id

@@ -75,7 +75,7 @@ func decide(s *audit.State, nodes map[string]*facts.Facts, volumes []audit.Seen,
 	d := Disk{Volume: v.Name, VM: name.VM, Disk: name.Disk, Size: v.Size, DS: opennebula.None, Verdict: Refused, Node: s.Nodes[0].Names[0]}
 	vm, known := s.VMs[name.VM]
 	if !known || vm.Last() == nil {
-		d.Why = fmt.Sprintf("oned has no VM %d with disks: it was left behind, perhaps by a deletion; look at it, and remove it by hand", name.VM)
+		d.Why = fmt.Sprintf("oned has no VM %d with disks: it was left behind, perhaps by a deletion; %s", name.VM, lvm.RemovalAdvice(s.Group, v.Name))
 		return d
 	}
 	last := vm.Last()

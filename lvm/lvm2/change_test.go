@@ -188,7 +188,7 @@ func TestCreateKeepsAVolumeThatMayBeSomebodyElses(t *testing.T) {
 	group := lvm2.New(vg, meddler{c.hostA, "lvcreate", func() { c.store.SetTags(vg, disk, "other") }}, lvm2.Options{})
 	_, err := group.Create(t.Context(), request())
 	require.ErrorIs(t, err, lvm2.ErrNoEffect)
-	require.ErrorContains(t, err, "by hand")
+	require.ErrorContains(t, err, "vgchange --deltag one-clvm-clean vg-one && lvremove vg-one/"+disk)
 	assert.Equal(t, []string{disk}, c.store.Names(vg))
 }
 

@@ -61,6 +61,22 @@ func TestInvalidSnapshotIsReported(t *testing.T) {
 	require.NoError(t, c.a.Remove(t.Context(), v.Name), "it can still be removed")
 }
 
+// A snapshot receives blocks of its origin as soon as it exists, and lvremove does not wipe them.
+func TestUndoOfSnapshotClearsCleanTag(t *testing.T) {
+	c := newCluster(lvmfake.LockDLM)
+	c.create(t)
+	_, err := c.a.TagGroup(t.Context(), lvm.NewTags(lvm.TagClean), nil)
+	require.NoError(t, err)
+	c.hostA.Inject(lvmfake.Fault{Program: "lvcreate", Status: 5, Stderr: "  device-mapper: reload ioctl failed\n", Effect: true})
+	c.hostA.ForgetCalls()
+	_, err = c.a.Snapshot(t.Context(), snapshotOf)
+	require.Error(t, err)
+	assert.Equal(t, []string{"lvcreate", "vgchange", "lvremove"}, c.hostA.Writers())
+	info, err := c.a.Info(t.Context())
+	require.NoError(t, err)
+	assert.Empty(t, info.Tags)
+}
+
 // A lvcreate that failed half way, or did nothing, leaves no snapshot.
 func TestSnapshotThatFailsLeavesNothing(t *testing.T) {
 	for name, fault := range map[string]lvmfake.Fault{
