@@ -176,6 +176,12 @@ func TestVMStartsWhileSnapshotIsMovedWithoutLockManager(t *testing.T) {
 	s.requireStarts(s.Nodes[0], s.stopDuringMove(s.Nodes[0]))
 }
 
+func TestVMStartsWhileSnapshotIsMovedUnderSanlock(t *testing.T) {
+	t.Parallel()
+	s := startWithTwoPVs(t, profile.Sanlock, heldPolling, movedFamily)
+	s.requireStarts(s.Nodes[1], s.stopDuringMove(s.Nodes[0]))
+}
+
 // The command finds a snapshot's move that an earlier release or an administrator has started.
 func TestPVMoveAbortsSnapshotMove(t *testing.T) {
 	t.Parallel()
