@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -91,9 +92,12 @@ func (c contents) judge() error {
 		if c["etc"] == nil && top != "usr" && slices.Contains(below, "etc") && (slices.Contains(below, "usr") || slices.Contains(below, "sbin")) {
 			return fmt.Errorf("the root file system is in its folder %s, where no kernel looks for it: pack it with \"tar -C %s -cf FILE .\"", top, top)
 		}
-		if what := diskimage.Packed(top); what != "" && (len(c) == 1 || strings.EqualFold(path.Ext(top), ".ovf")) {
-			return errors.New(what)
-		}
+	}
+	if c["etc"] != nil || c["usr"] != nil { // a root file system, which may have a file such as initrd.img
+		return nil
+	}
+	if what := diskimage.DescribeArchive(slices.Sorted(maps.Keys(c))); what != "" {
+		return errors.New(what)
 	}
 	return nil
 }

@@ -15,7 +15,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"one-clvm/internal/diskimage"
 	"one-clvm/internal/mkfs"
 	"one-clvm/internal/owner"
 	"one-clvm/internal/publish"
@@ -226,28 +225,23 @@ func (j *job) convert(ctx context.Context, to *os.File) error {
 	if err != nil {
 		return err
 	}
-	limit := j.Size
-	if limit == 0 {
-		limit = lvm.MaxSize
+	disk, err := j.Format.disk().Open(ctx, source.File, j.From)
+	if err == nil {
+		j.result.Size = disk.Size
+		_, err = disk.WriteFile(ctx, to, func(n int64) { j.Progress(n, disk.Size) })
 	}
-	j.result.Size, err = j.Format.disk().Convert(ctx, j.Runner, source.File, to, limit, j.Progress)
 	j.result.Content = j.result.Size
 	return errors.Join(err, source.Discard())
 }
 
-// openWhole opens a source that qemu-img reads: what comes on standard input, is compressed, or may be changed
-// by others, is put into a nameless file first.
+// openWhole opens the source for random access. It stores standard input or a compressed file in a nameless file first.
 func (j *job) openWhole(ctx context.Context) (*publish.File, error) {
 	source, _, err := j.open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if file, is := source.(*os.File); is {
-		settled, err := diskimage.Settled(file)
-		if err != nil {
-			return nil, errors.Join(err, source.Close())
-		}
-		if c, err := tarmode.SniffFile(file); settled && (err != nil || c == tarmode.None) {
+		if c, err := tarmode.SniffFile(file); err != nil || c == tarmode.None {
 			return &publish.File{File: file}, err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"math"
 	"os"
 	"strings"
-	"syscall"
 
 	"github.com/dustin/go-humanize"
 
@@ -88,7 +87,7 @@ func (d *Driver) copyFile(ctx context.Context, c *call, file *os.File, record *o
 	format, err := formatOf(record, diskimage.Sniff(head), head)
 	if err != nil || format != "" {
 		if err == nil {
-			err = d.copyOwn(ctx, c, content, 0, format)
+			err = d.copyOwn(ctx, c, content, format)
 		}
 		return errors.Join(err, plain.Close())
 	}
@@ -120,25 +119,23 @@ func whole(file *os.File) func(context.Context, io.Writer) error {
 	}
 }
 
-// copyOwn makes the image of a file in a format that was compressed, or that others may change: of a copy
-// that is nobody else's. known is how much of a disk the file takes already.
-func (d *Driver) copyOwn(ctx context.Context, c *call, plain io.Reader, known int64, format diskimage.Format) error {
-	own, err := d.spool(ctx, c, plain, known)
+// copyOwn creates the image from a decompressed file in a format, which it stores in TMP_ROOT first.
+func (d *Driver) copyOwn(ctx context.Context, c *call, plain io.Reader, format diskimage.Format) error {
+	own, err := d.spool(ctx, c, plain)
 	if err != nil {
 		return err
 	}
 	return errors.Join(d.sendDisk(ctx, c, own, format), own.Close())
 }
 
-// spool keeps what a source gives in a file of our own, which may be as large as most says, or known. The holes of
-// a thin disk stay holes.
-func (d *Driver) spool(ctx context.Context, c *call, source io.Reader, known int64) (*os.File, error) {
+// spool stores a stream in a sparse file in TMP_ROOT. It fails if the stream is longer than c.most allows.
+func (d *Driver) spool(ctx context.Context, c *call, source io.Reader) (*os.File, error) {
 	most, err := c.most()
 	if err != nil {
 		return nil, err
 	}
 	return d.Filled(func(file *os.File) error {
-		size, _, err := tarmode.CopySparse(ctx, source, file, max(most, known), nil)
+		size, _, err := tarmode.CopySparse(ctx, source, file, most, nil)
 		if errors.Is(err, tarmode.ErrTooLarge) {
 			return fmt.Errorf("the source has more than oned was told: %w: give SIZE in the template", err)
 		}
@@ -160,20 +157,7 @@ func (d *Driver) copyPlain(ctx context.Context, c *call, file *os.File, record *
 	if err != nil {
 		return err
 	}
-	settled, err := diskimage.Settled(file)
-	if err != nil {
-		return err
-	}
-	if format != "" && !settled {
-		// Snapshots inside of it make it larger than its disk.
-		return d.copyOwn(ctx, c, io.NewSectionReader(file, 0, math.MaxInt64), allocated(st), format)
-	}
 	return d.sendDisk(ctx, c, file, format)
-}
-
-// allocated is what a file takes of its disk, bytes.
-func allocated(st os.FileInfo) int64 {
-	return st.Sys().(*syscall.Stat_t).Blocks * 512 //nolint:errcheck // what Linux gives
 }
 
 // formatOf goes by the record's word, and by what was found in the file where it has none. An archive is
@@ -203,12 +187,15 @@ func (d *Driver) sendDisk(ctx context.Context, c *call, file *os.File, format di
 	if err != nil {
 		return err
 	}
-	size, err := steps.DiskSize(file, format)
+	disk, err := format.Open(ctx, file, c.Image.Path)
 	if err != nil {
-		return fmt.Errorf("image file %s: %w", file.Name(), err)
+		return err
 	}
-	return d.send(ctx, c, agent.ContentExtents, tarmode.RAW, size, func(ctx context.Context, w io.Writer) error {
-		return d.SendDisk(ctx, w, steps.ImageFile{File: file, Once: true}, format, most)
+	if format != "" && disk.Size > most {
+		return diskimage.NewError(diskimage.ErrRefused, "the disk is too large", c.Image.Path, fmt.Sprintf("it has %d bytes, and the limit is %d", disk.Size, most))
+	}
+	return d.send(ctx, c, agent.ContentExtents, tarmode.RAW, disk.Size, func(ctx context.Context, w io.Writer) error {
+		return steps.SendDisk(ctx, w, steps.ImageFile{File: file, Once: true}, disk)
 	})
 }
 
@@ -326,7 +313,7 @@ func (d *Driver) readable(ctx context.Context, c *call, file *os.File) (*os.File
 	if err != nil {
 		return nil, err
 	}
-	archive, err := d.spool(ctx, c, plain, 0)
+	archive, err := d.spool(ctx, c, plain)
 	return archive, errors.Join(err, plain.Close())
 }
 

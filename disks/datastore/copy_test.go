@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -131,23 +132,20 @@ func TestDriverOfANewImage(t *testing.T) {
 	}
 }
 
-// A file that its owner may change is copied first: all that it takes of his disk, snapshots, too.
-func TestSpool(t *testing.T) {
+func TestSpoolIsBoundedAndSparse(t *testing.T) {
 	b := newBench(t)
 	c := &call{DriverAction: &opennebula.DriverAction{Image: &opennebula.Image{Size: 1}}, cfg: b.Config}
 	most, err := c.most()
 	require.NoError(t, err)
-	for known, want := range map[int64]error{0: tarmode.ErrTooLarge, most + 1: nil} {
-		file, err := b.spool(t.Context(), c, io.NewSectionReader(&hole{}, 0, most+1), known)
-		require.ErrorIs(t, err, want)
-		if err == nil {
-			st, err := file.Stat()
-			require.NoError(t, err)
-			assert.Equal(t, most+1, st.Size())
-			assert.Zero(t, allocated(st), "holes stay holes")
-			require.NoError(t, file.Close())
-		}
-	}
+	_, err = b.spool(t.Context(), c, io.NewSectionReader(&hole{}, 0, most+1))
+	require.ErrorIs(t, err, tarmode.ErrTooLarge)
+	file, err := b.spool(t.Context(), c, io.NewSectionReader(&hole{}, 0, most))
+	require.NoError(t, err)
+	defer file.Close()
+	var st syscall.Stat_t
+	require.NoError(t, syscall.Fstat(int(file.Fd()), &st))
+	assert.Equal(t, most, st.Size)
+	assert.Zero(t, st.Blocks)
 }
 
 // A raw image never gets less than it needs, and the older versions see no format.

@@ -136,7 +136,7 @@ func (d *Driver) measure(ctx context.Context, c *call, file io.ReaderAt, size in
 			return 0, errors.Join(err, r.Close())
 		}
 		raw := slices.Concat(head[:n], more)
-		disk, err := format.DiskSize(bytes.NewReader(raw), int64(len(raw)))
+		disk, err := format.DiskSize(bytes.NewReader(raw), int64(len(raw)), c.Image.Path)
 		return disk, errors.Join(err, r.Close())
 	}
 	if _, far := file.(*remote); far && kind == tarmode.Zstd { // where each block would be a request
@@ -159,7 +159,7 @@ func (c *call) plainSize(file io.ReaderAt, size int64) (int64, error) {
 	}
 	format, head, err := diskimage.Detect(file, footer)
 	if err == nil && format != "" {
-		return format.DiskSize(file, size)
+		return format.DiskSize(file, size, c.Image.Path)
 	}
 	if err != nil || !diskimage.IsTar(head) {
 		return size, err

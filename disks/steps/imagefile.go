@@ -51,8 +51,7 @@ func (x *Executor) Filled(fill func(*os.File) error) (*os.File, error) {
 	return file, nil
 }
 
-// DiskSize is the size of the disk that a file in a format holds, bytes; one without a format is the disk
-// itself.
+// DiskSize returns the size in bytes of the disk in a file. It reads only the header of a file in a format.
 func DiskSize(file *os.File, format diskimage.Format) (int64, error) {
 	info, err := file.Stat()
 	switch {
@@ -60,10 +59,8 @@ func DiskSize(file *os.File, format diskimage.Format) (int64, error) {
 		return 0, err
 	case info.Size() == 0:
 		return 0, errors.New("it is empty")
-	case format != "":
-		return format.DiskSize(file, info.Size())
 	}
-	return info.Size(), nil
+	return format.DiskSize(file, info.Size(), file.Name())
 }
 
 // ImageFile is a file that is sent to a node.
@@ -83,21 +80,17 @@ func (f ImageFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// SendDisk sends the data of the disk, of at most that many bytes, that a file holds.
-func (x *Executor) SendDisk(ctx context.Context, w io.Writer, file ImageFile, format diskimage.Format, most int64) error {
-	if format == "" {
-		info, err := file.Stat()
-		if err == nil {
-			_, err = tarmode.SendExtents(ctx, w, file, info.Size(), nil)
-		}
+// SendDisk writes the data of a disk to w as a stream of extents. file is the image file that the disk was opened from.
+func SendDisk(ctx context.Context, w io.Writer, file ImageFile, disk *diskimage.Disk) error {
+	if disk.IsRaw() {
+		_, err := tarmode.SendExtents(ctx, w, file, disk.Size, nil)
 		return err
 	}
 	out := tarmode.NewExtentWriter(w)
-	size, err := format.Send(ctx, x.Runner, file.File, most, out.WriteExtent)
-	if err != nil {
+	if err := disk.Send(ctx, out.WriteExtent); err != nil {
 		return err
 	}
-	return out.Close(size)
+	return out.Close(disk.Size)
 }
 
 // SendFile sends a file as it is, and from its beginning each time: what a node refused at first is

@@ -16,6 +16,7 @@ import (
 	"one-clvm/agent"
 	"one-clvm/cxmrc"
 	"one-clvm/disks/steps"
+	"one-clvm/internal/diskimage"
 	"one-clvm/lvm"
 	"one-clvm/opennebula"
 	"one-clvm/tarmode"
@@ -111,7 +112,7 @@ func (d *Driver) planClone(ctx context.Context, call opennebula.Call) ([]steps.S
 	if err != nil {
 		return nil, err
 	}
-	q, form, err := d.cloneRequest(call, f, image, size)
+	q, form, disk, err := d.cloneRequest(ctx, call, f, image, size)
 	if err != nil {
 		return nil, err
 	}
@@ -128,8 +129,8 @@ func (d *Driver) planClone(ctx context.Context, call opennebula.Call) ([]steps.S
 		// At most two deploys read a file that the SAN is to keep.
 		file := steps.ImageFile{File: image, Once: q.Cache != nil}
 		return agent.Transfer{Send: func(w io.Writer) error {
-			if form.mode == tarmode.RAW {
-				return d.SendDisk(ctx, w, file, form.format, q.Size)
+			if disk != nil {
+				return steps.SendDisk(ctx, w, file, disk)
 			}
 			return steps.SendFile(w, file) // exactly as it lies in the datastore
 		}}, nil
@@ -172,9 +173,9 @@ func openImage(path string) (image *os.File, size int64, err error) {
 	return image, info.Size(), nil
 }
 
-// cloneRequest looks into the image file: how large is its content, whose file
-// system is it.
-func (d *Driver) cloneRequest(call opennebula.Call, f *facts, image *os.File, size int64) (q agent.Request, form imageForm, err error) {
+// cloneRequest examines an image file and returns the request that creates a disk from it. disk is nil unless the mode
+// is RAW. A truncated file is refused here, because a node with a cached copy of the image would not ask for the file.
+func (d *Driver) cloneRequest(ctx context.Context, call opennebula.Call, f *facts, image *os.File, size int64) (q agent.Request, form imageForm, disk *diskimage.Disk, err error) {
 	q = f.request(d, agent.OpCreate, call)
 	q.Anew, q.Keep = f.anew && !f.disk.Save, f.anew && f.disk.Save
 	form, err = formOf(f.disk, f.image, f.cfg)
@@ -185,7 +186,7 @@ func (d *Driver) cloneRequest(call opennebula.Call, f *facts, image *os.File, si
 		form.mode, err = detectMode(image)
 	}
 	if err != nil {
-		return q, form, err
+		return q, form, nil, err
 	}
 	q.Mode = form.mode
 	least := int64(0) // that the content needs
@@ -200,15 +201,18 @@ func (d *Driver) cloneRequest(call opennebula.Call, f *facts, image *os.File, si
 		q.Content = agent.ContentDisk
 	default:
 		q.Content = agent.ContentExtents
-		least, err = steps.DiskSize(image, form.format)
+		if disk, err = form.format.Open(ctx, image, image.Name()); err != nil {
+			return q, form, nil, err
+		}
+		least = disk.Size
 	}
 	if err != nil {
-		return q, form, fmt.Errorf("image file %s: %w", image.Name(), err)
+		return q, form, nil, fmt.Errorf("image file %s: %w", image.Name(), err)
 	}
 	if q.Size, err = f.size(least); err == nil {
 		q.Cache, err = f.cacheOf(&q, form, image, least)
 	}
-	return q, form, err
+	return q, form, disk, err
 }
 
 // forgetFileSize: OpenNebula's own datastore driver takes the size of an archive that it keeps as it is

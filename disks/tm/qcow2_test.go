@@ -5,12 +5,9 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,6 +15,7 @@ import (
 
 	"one-clvm/agent"
 	"one-clvm/internal/diskimage"
+	"one-clvm/internal/diskimage/diskimagetest"
 	"one-clvm/internal/run"
 	"one-clvm/opennebula"
 	"one-clvm/tarmode"
@@ -38,38 +36,8 @@ type converter struct{ cmds []run.Cmd }
 
 func (c *converter) Run(_ context.Context, cmd run.Cmd) (run.Result, error) {
 	c.cmds = append(c.cmds, cmd)
-	if socket, is := strings.CutPrefix(cmd.Args[len(cmd.Args)-1], "nbd:unix:"); is {
-		return run.Result{}, writeNBD(socket, "converted")
-	}
 	_, err := cmd.Files[1].WriteAt([]byte("converted"), 0)
 	return run.Result{}, err
-}
-
-// writeNBD writes the beginning of a disk that is served at a socket, in the protocol's oldest words.
-func writeNBD(socket, text string) error {
-	c, err := net.Dial("unix", socket)
-	if err != nil {
-		return err
-	}
-	greeting, export, reply := make([]byte, 18), make([]byte, 8+2+124), make([]byte, 16)
-	request := func(kind uint16, length int) []byte {
-		q := binary.BigEndian.AppendUint32(nil, 0x25609513)
-		q = binary.BigEndian.AppendUint32(q, uint32(kind))
-		return binary.BigEndian.AppendUint32(append(q, make([]byte, 16)...), uint32(length))
-	}
-	_, err = io.ReadFull(c, greeting)
-	for _, step := range []struct{ say, hear []byte }{
-		{append([]byte("\x00\x00\x00\x01IHAVEOPT\x00\x00\x00\x01"), 0, 0, 0, 0), export},
-		{append(request(1, len(text)), text...), reply}, {request(2, 0), nil},
-	} {
-		if err == nil {
-			_, err = c.Write(step.say)
-		}
-		if err == nil {
-			_, err = io.ReadFull(c, step.hear)
-		}
-	}
-	return errors.Join(err, c.Close())
 }
 
 func qcow2Bench(t *testing.T, content []byte) (*bench, *converter) {
@@ -115,14 +83,10 @@ func TestCloneOfAnAppliance(t *testing.T) {
 		image.Format = "vdi"
 	}
 	require.ErrorIs(t, b.call("clone frontend:IMAGE node1:"+home+"/disk.0 0 100"), diskimage.ErrFormat, "a disk of no size")
-	file, err := os.OpenFile(b.image, os.O_WRONLY, 0)
-	require.NoError(t, err)
-	_, err = file.WriteAt([]byte{0, 0, 0, 0xc0}, 368)
-	require.NoError(t, errors.Join(err, file.Close()))
+	diskimagetest.Run(t, "", "qemu-img", "create", "-f", "vdi", b.image, "3G")
 	require.NoError(t, b.call("clone frontend:IMAGE node1:"+home+"/disk.0 0 100"))
 	assert.EqualValues(t, 3<<30, b.nodes.reqs[0].Size)
-	assert.Contains(t, string(b.nodes.sent["create"]), "converted")
-	assert.Contains(t, c.cmds[0].Args, `json:{"driver":"vdi","backing":null,"file":{"driver":"file","filename":"/proc/self/fd/3"}}`)
+	assert.Empty(t, c.cmds)
 	require.ErrorContains(t, b.call("ln frontend:IMAGE node1:"+home+"/disk.1 0 100"), "a persistent image cannot be VDI")
 }
 

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 
-	"one-clvm/disks/steps"
 	"one-clvm/internal/diskimage"
 	"one-clvm/tarmode"
 )
@@ -25,7 +24,7 @@ func (d *Driver) sendBackup(ctx context.Context, disk backedUpDisk, w io.Writer)
 			return err
 		}
 		if head, _ := content.Peek(diskimage.HeadSize); !diskimage.IsInOrder(head) { // the next read repeats an error
-			return d.sendSpooledQCOW2(ctx, content, out)
+			return d.sendSpooledQCOW2(ctx, disk.url, content, out)
 		}
 		size, err := diskimage.ReadInOrder(content, out.write)
 		if err != nil {
@@ -35,7 +34,7 @@ func (d *Driver) sendBackup(ctx context.Context, disk backedUpDisk, w io.Writer)
 	})
 	if errors.Is(err, diskimage.ErrOrder) {
 		err = d.ReadBackup(ctx, disk.url, func(content *bufio.Reader, _ diskimage.Format) error {
-			return d.sendSpooledQCOW2(ctx, content, out)
+			return d.sendSpooledQCOW2(ctx, disk.url, content, out)
 		})
 	}
 	return err
@@ -43,20 +42,20 @@ func (d *Driver) sendBackup(ctx context.Context, disk backedUpDisk, w io.Writer)
 
 // sendSpooledQCOW2 stores a QCOW2 file in TMP_ROOT and writes the disk's data to out. The node checks the size of
 // the disk, because the size that oned has recorded may be too small.
-func (d *Driver) sendSpooledQCOW2(ctx context.Context, content io.Reader, out *extentBuffer) (err error) {
+func (d *Driver) sendSpooledQCOW2(ctx context.Context, url string, content io.Reader, out *extentBuffer) (err error) {
 	file, err := d.Filled(func(file *os.File) error { _, err := io.Copy(file, content); return err })
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	size, err := steps.DiskSize(file, diskimage.QCOW2)
+	disk, err := diskimage.QCOW2.Open(ctx, file, url)
 	if err == nil {
-		size, err = diskimage.QCOW2.Send(ctx, d.Runner, file, size, out.write)
+		err = disk.Send(ctx, out.write)
 	}
 	if err != nil {
 		return err
 	}
-	return out.close(size)
+	return out.close(disk.Size)
 }
 
 // extentBuffer joins adjacent clusters into large extents, which the node writes with direct I/O. It ignores data

@@ -209,7 +209,7 @@ func (s *savedImage) publish(ctx context.Context, start agent.Start) error {
 	}
 	if s.qcow2 {
 		failpoint.Hit("image.received")
-		if err := errors.Join(diskimage.MakeQCOW2(ctx, s.driver.Runner, s.raw, s.file.File, start.Size, func(int64) {}), s.raw.Close()); err != nil {
+		if err := errors.Join(diskimage.MakeQCOW2(ctx, s.driver.Runner, s.raw, s.file.File, start.Size), s.raw.Close()); err != nil {
 			return err
 		}
 	}

@@ -1,26 +1,15 @@
-// Package diskimage looks at files that hold a disk in a format of QEMU, VMware, VirtualBox or
-// Microsoft, and has qemu-img make raw disks of them. Such a file is hostile input: what it may name (a
-// backing file, an external data file) would be read with the rights of whoever converts it.
+// Package diskimage reads the disk in an image file of QEMU, VMware, VirtualBox or Microsoft, and writes QCOW2 files.
+//
+// An image file is untrusted input. The readers never open another file that an image names. They do not use
+// qemu-img, because qemu-img reads the missing part of a truncated file as zeros, and scans all empty space of a VHDX.
 package diskimage
 
 import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
-	"os"
 	"strings"
-	"syscall"
-)
-
-// Sentinels. Test with errors.Is.
-var (
-	// ErrFormat: the file is no disk in that format, or a damaged one.
-	ErrFormat = errors.New("the file is damaged, or has another format")
-	// ErrRefused: it is one, but with something that is not followed: another file that it
-	// names, or encryption.
-	ErrRefused = errors.New("the disk is refused")
 )
 
 // Format is one of a disk's, as QEMU and OpenNebula's records call it.
@@ -80,22 +69,23 @@ func Sniff(head []byte) Format {
 	return ""
 }
 
-// Detect tells the format of a file of that size, bytes, -1 where nobody knows it; and how it begins.
+// Detect returns the format and the first HeadSize bytes of a file of size bytes. It finds the footer of a fixed VHD
+// only if the size is known; pass -1 otherwise.
 func Detect(file io.ReaderAt, size int64) (f Format, head []byte, err error) {
 	if head, err = read(file, 0, HeadSize); err != nil {
 		return "", nil, err
 	}
-	if f = Sniff(head); f != "" || size < 2*HeadSize {
+	if f = Sniff(head); f != "" || size <= HeadSize {
 		return f, head, nil
 	}
-	footer, err := read(file, size-vhdFooter, len(vhdCookie))
-	if string(footer) == vhdCookie {
+	at, err := findVHDFooter(file, size)
+	if at > 0 {
 		f = VHD
 	}
 	return f, head, err
 }
 
-// read gives what there is.
+// read returns length bytes from offset at, or fewer at the end of the file.
 func read(file io.ReaderAt, at int64, length int) ([]byte, error) {
 	b := make([]byte, length)
 	n, err := file.ReadAt(b, at)
@@ -105,45 +95,19 @@ func read(file io.ReaderAt, at int64, length int) ([]byte, error) {
 	return b[:n], err
 }
 
-// most is the largest disk, bytes, as LVM has it: its size can be rounded up.
-const most = 1 << 62
+const (
+	sector = 512
+	// maxSize is the size in bytes of the largest disk and the largest file. The sum of two such sizes does not overflow.
+	maxSize = 1 << 61
+)
 
-// DiskSize reads from the header how large the disk is that a file of that format holds, in bytes, and
-// refuses what must not be followed. The size of the file is needed for a VHD. ErrFormat, ErrRefused.
-func (f Format) DiskSize(file io.ReaderAt, fileSize int64) (int64, error) {
-	readers := map[Format]func(io.ReaderAt, int64) (uint64, error){
-		QCOW2: qcow2Size, VMDK: vmdkSize, VDI: vdiSize, VHD: vhdSize, VHDX: vhdxSize,
-	}
-	size, err := readers[f](file, fileSize)
-	if err == nil && (size == 0 || size > most) {
-		err = fmt.Errorf("%w: the size of the disk is %d bytes", ErrFormat, size)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("%s: %w", f, err)
-	}
-	return int64(size), nil
-}
+// toBytes converts a number of sectors from an image file to bytes. A number that is too large yields more than maxSize.
+func toBytes(sectors uint64) int64 { return int64(min(sectors, maxSize/sector+1)) * sector }
 
-// whole reads so many bytes, or fails.
-func whole(file io.ReaderAt, at int64, length int) ([]byte, error) {
-	b, err := read(file, at, length)
-	if err == nil && len(b) < length {
-		err = fmt.Errorf("%w: it ends within its header", ErrFormat)
-	}
-	return b, err
-}
+// toOffset converts a number of bytes from an image file. A number that is too large yields more than maxSize.
+func toOffset(n uint64) int64 { return int64(min(n, maxSize+1)) }
 
-// Settled says whether nobody but root and this user can change a file: only then is what was
-// checked in its header what qemu-img finds there. Any other has to be copied first.
-func Settled(file *os.File) (bool, error) {
-	st, err := file.Stat()
-	if err != nil {
-		return false, err
-	}
-	const others = 0o022
-	owner := st.Sys().(*syscall.Stat_t).Uid //nolint:errcheck // what Linux gives
-	return st.Mode().Perm()&others == 0 && (owner == 0 || int(owner) == os.Geteuid()), nil
-}
+func isPowerOfTwo(n int64) bool { return n > 0 && n&(n-1) == 0 }
 
 var (
 	little = binary.LittleEndian

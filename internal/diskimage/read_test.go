@@ -11,8 +11,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"one-clvm/internal/run"
 )
 
 // written is a QCOW2 file of a disk with data in every second cluster.
@@ -38,20 +36,7 @@ func written(t testing.TB, size int64) (file []byte, disk []byte) {
 	return file, disk
 }
 
-func readBack(t testing.TB, file []byte, size int64) ([]byte, error) {
-	r, err := newQCOW2Reader(bytes.NewReader(file), int64(len(file)), size)
-	if r == nil || err != nil {
-		return nil, err
-	}
-	disk := make([]byte, size)
-	end := int64(0)
-	return disk, r.send(t.Context(), func(off int64, p []byte) error {
-		assert.GreaterOrEqual(t, off, end, "in order")
-		assert.LessOrEqual(t, off+int64(len(p)), size)
-		end = off + int64(copy(disk[off:], p))
-		return nil
-	})
-}
+func readBack(t testing.TB, file []byte, _ int64) ([]byte, error) { return readDisk(t, QCOW2, file) }
 
 // readInOrder is the disk in a file that is read as it comes.
 func readInOrder(t testing.TB, file []byte, size int64) ([]byte, error) {
@@ -98,10 +83,10 @@ func TestReadQCOW2ThatWasCutOff(t *testing.T) {
 	from, err := os.Open(path)
 	require.NoError(t, err)
 	defer from.Close()
-	_, err = QCOW2.Send(t.Context(), run.Exec{}, from, size, func(int64, []byte) error { return nil })
+	_, err = QCOW2.Open(t.Context(), from, path)
 	require.ErrorIs(t, err, ErrFormat)
 	assert.ErrorContains(t, err, path)
-	assert.ErrorContains(t, err, "get it again")
+	assert.ErrorContains(t, err, "is truncated")
 }
 
 // Zeros instead of what is missing would be read as repetitions, and fill the cluster.
@@ -128,21 +113,11 @@ func TestReadQCOW2ThatWasCutOffInACompressedCluster(t *testing.T) {
 }
 
 // Whatever a file says: data comes in order, within the disk, or there is an error.
-func FuzzReadQCOW2(f *testing.F) {
+func FuzzReadInOrder(f *testing.F) {
 	const size = 2 * ClusterSize
 	file, _ := written(f, size)
 	f.Add(file)
-	small := slices.Clone(file[:ClusterSize])
-	big.PutUint32(small[20:], 9)      // clusters of 512 bytes
-	big.PutUint32(small[36:], 1<<10)  // tables
-	big.PutUint64(small[40:], 1<<10)  // which are in the file
-	big.PutUint64(small[1<<10:], 512) // the second level in the header's cluster's neighbour
-	big.PutUint64(small[512:], compressed|2048)
-	f.Add(small)
 	f.Fuzz(func(t *testing.T, file []byte) {
-		if _, err := QCOW2.DiskSize(bytes.NewReader(file), int64(len(file))); err == nil {
-			_, _ = readBack(t, file, size)
-			_, _ = readInOrder(t, file, size)
-		}
+		_, _ = readInOrder(t, file, size)
 	})
 }
