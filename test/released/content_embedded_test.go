@@ -190,12 +190,21 @@ func resizeCall(vm int) string {
 	return fmt.Sprintf("tm/resize %s %d %d 101", diskOf("node1", vm, 0), 2*diskSize>>20, vm)
 }
 
-// Repeating a RESIZE that was interrupted under a release keeps the guest's data and zeroes the new
-// space, which in the sample of extendedVM still holds the data of another tenant.
+// Repeating a RESIZE that was interrupted under a release keeps the guest's data. In the sample of extendedVM the new
+// space holds data, and nothing records whose. RESIZE leaves that data alone until the operator has erased it.
 func TestInterruptedResizesOfReleases(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
 			s := restoreContent(t, release)
+			before := s.readVolume(diskVolume(extendedVM, 0))
+			refused, err := s.machine.Run(s.Context(), s.command(resizeCall(extendedVM)))
+			require.NoError(t, err)
+			require.NotZero(t, refused.Status)
+			require.Contains(t, refused.Stderr, fmt.Sprintf("blkdiscard --zeroout --offset %d ", diskSize))
+			s.assertVolume(diskVolume(extendedVM, 0), before)
+			s.withDevice(diskVolume(extendedVM, 0), func(device string) {
+				s.root("blkdiscard", "--force", "--zeroout", "--offset", fmt.Sprint(diskSize), device)
+			})
 			for _, vm := range []int{taggedVM, extendedVM} {
 				s.call(resizeCall(vm))
 				s.assertVolume(diskVolume(vm, 0), beforeResize.bytes(2*diskSize))
