@@ -84,6 +84,10 @@ func (c *session) freeze() (thaw func() error, err error) {
 		_, err := c.Runner.Run(context.Background(), run.Cmd{
 			Path: c.Self, Args: []string{"frozen", string(c.req.Freeze), c.Config.Hypervisor, domain}, Stdin: hold, Files: []*os.File{theirs}, Writer: true,
 		})
+		var failed *run.Error
+		if errors.As(err, &failed) && failed.Stderr != "" { // the user needs virsh's error, not this program's command line
+			err = errors.New(strings.TrimSpace(failed.Stderr))
+		}
 		ended <- errors.Join(err, hold.Close(), theirs.Close()) // the process had its own
 	}()
 	said, _ := bufio.NewReader(reports).ReadString('\n')
