@@ -26,8 +26,10 @@ RSYNC_HOST = "fe"
 RSYNC_USER = "oneadmin"
 `))
 	s.hasRoom("backups")
+	s.admin("onevm updateconf web --append %s", s.file("freeze.txt", `BACKUP_CONFIG = [ FS_FREEZE = "AGENT" ]`))
 	s.admin("onevm backup web -d backups")
 	web.goesOn(n)
+	assert.Contains(s, s.admin("onevm show web"), "FS_FREEZE failed", "the guest has no agent")
 	backup := s.backup()
 	said := s.admin("oneimage restore %d -d plain --no_ip", backup)
 	restored := regexp.MustCompile(`(?m)^Images: (\d+) (\d+)`).FindStringSubmatch(said)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -51,6 +52,7 @@ BACKUP_CONFIG = [ MODE = "INCREMENT", FS_FREEZE = "AGENT", KEEP_LAST = "5" ]
 		web.is("RUNNING")
 	}
 	s.step("a failed freeze", func() {
+		require.NoError(s, os.Remove(fmt.Sprintf("/run/virsh/one-%d.xml", web.id)), "the fake virsh freezes any domain that it knows")
 		backUp()
 		warned("onevm show web", "FS_FREEZE failed")
 	})
@@ -88,15 +90,22 @@ func (s *site) listenToSyslog() func() string {
 	require.NoError(s, err, "this test needs a machine with journald or without a syslog daemon")
 	s.whole.Cleanup(func() { assert.NoError(s.whole, errors.Join(log.Close(), os.Remove(path))) })
 	require.NoError(s, os.Chmod(path, 0o666))
+	var mu sync.Mutex
 	var lines strings.Builder
-	return func() string {
+	go func() { // sudo and sshd block while nobody reads
 		for buf := make([]byte, 16<<10); ; {
-			require.NoError(s, log.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
 			n, _, err := log.ReadFrom(buf)
 			if err != nil {
-				return lines.String()
+				return // the test has ended
 			}
-			lines.Write(append(buf[:n], '\n'))
+			mu.Lock()
+			lines.WriteString(string(buf[:n]) + "\n")
+			mu.Unlock()
 		}
+	}()
+	return func() string {
+		mu.Lock()
+		defer mu.Unlock()
+		return lines.String()
 	}
 }
