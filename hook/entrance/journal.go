@@ -28,10 +28,14 @@ func System(stderr io.Writer) *Syslog {
 }
 
 // Note writes a line.
-func (s *Syslog) Note(format string, args ...any) { s.write(syslog.Notice, fmt.Sprintf(format, args...)) }
+func (s *Syslog) Note(format string, args ...any) {
+	s.write(syslog.Notice, fmt.Sprintf(format, args...))
+}
 
 // Alarm writes a line as an error.
-func (s *Syslog) Alarm(format string, args ...any) { s.write(syslog.Error, fmt.Sprintf(format, args...)) }
+func (s *Syslog) Alarm(format string, args ...any) {
+	s.write(syslog.Error, fmt.Sprintf(format, args...))
+}
 
 func (s *Syslog) write(priority syslog.Priority, line string) {
 	fmt.Fprintf(s.Stderr, "%s: %s\n", s.Program, line)
