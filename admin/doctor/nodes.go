@@ -170,9 +170,11 @@ func programs(j *judge) {
 		}
 	})
 	differing(j)
-	storing := slices.ContainsFunc(j.Oned.Datastores, func(ds opennebula.Datastore) bool { return ds.DSMAD == onedconf.StorageDriver })
-	if storing && !j.FrontEnd.Installed("qemu-img") {
-		j.warn("", fix("", "%s", installer(j.FrontEnd.Installed).install("qemu-img")), "qemu-img is not installed on the front-end: no image can be made of a QCOW2 disk")
+	savesFiles := slices.ContainsFunc(j.Oned.Datastores, func(ds opennebula.Datastore) bool {
+		return ds.Type == opennebula.DatastoreImage && ds.TMMAD == onedconf.StorageDriver // with DS_MAD=clvm, older images may still be files
+	})
+	if savesFiles && !j.FrontEnd.Installed("qemu-img") {
+		j.warn("", fix("", "%s", installer(j.FrontEnd.Installed).install("qemu-img")), "qemu-img is not installed on the front-end: a disk cannot be saved to a QCOW2 image file")
 	}
 	j.together()
 }
