@@ -41,6 +41,17 @@ func Inspect(plain io.Reader, boots bool) error {
 	return members.Finish()
 }
 
+// NameArchive adds the user's path or URL to an error of Inspect, after the cause. It returns nil for nil.
+func NameArchive(err error, name string) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrTruncated):
+		return diskimage.NewError(err, "the archive is truncated", name, err.Error())
+	}
+	return fmt.Errorf("%w (%s)", err, name)
+}
+
 // links are the symbolic links of an archive. A member below one is what is packed beside a system whose lib is a
 // link to usr/lib: kernel modules, above all.
 type links map[string]bool

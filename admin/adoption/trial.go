@@ -183,7 +183,7 @@ func (m *Mismatch) look() bool {
 	head := make([]byte, diskimage.HeadSize)
 	n, err := file.ReadAt(head, 0)
 	if m.Found = diskimage.Sniff(head[:n]); m.Found != "" {
-		_, m.Refused = steps.DiskSize(file, m.Found)
+		_, m.Refused = steps.DiskSize(file, m.Found, file.Name())
 	}
 	return err == nil || errors.Is(err, io.EOF)
 }

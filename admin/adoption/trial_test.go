@@ -69,7 +69,7 @@ func TestMismatches(t *testing.T) {
 	qcow2 := make([]byte, 72)
 	copy(qcow2, diskimage.QCOW2Magic+"\x00\x00\x00\x02")
 	qcow2[23] = 16 // clusters of 64 KiB
-	qcow2[30] = 1 // size of the disk
+	qcow2[30] = 1  // size of the disk
 	backed := slices.Clone(qcow2)
 	backed[19] = 9 // length of the backing file's name
 	datastores := []opennebula.Datastore{{ID: 1, TMMAD: "fs_lvm"}, {ID: 2, TMMAD: "clvm"}}

@@ -86,10 +86,10 @@ func (d *Driver) copyBackup(ctx context.Context, c *call) error {
 		if err != nil {
 			return err
 		}
-		size, err := steps.DiskSize(file, format)
+		size, err := steps.DiskSize(file, format, c.Image.Path)
 		if err == nil {
 			c.Image.Size = max(c.Image.Size, size>>20)
-			err = d.sendDisk(ctx, c, file, format)
+			err = d.sendDisk(ctx, c, file, format, c.Image.Path)
 		}
 		return errors.Join(err, file.Close())
 	})

@@ -48,6 +48,7 @@ type bench struct {
 	reply  []byte // what SendImage sends
 
 	unlocked bool   // the first image is refused until its disks are proved local
+	discard  bool   // the payload is not kept in disk
 	silent   string // a host whose agent does not answer
 
 	safe string // a directory of SAFE_DIRS
@@ -144,6 +145,9 @@ func (b *bench) Do(ctx context.Context, host string, q agent.Request, t agent.Tr
 	}
 	if t.Send == nil {
 		return res, nil
+	}
+	if b.discard {
+		return res, t.Send(io.Discard)
 	}
 	var payload bytes.Buffer
 	if err := t.Send(&payload); err != nil {

@@ -19,6 +19,7 @@ import (
 	"one-clvm/internal/diskimage"
 	"one-clvm/opennebula"
 	"one-clvm/tarmode"
+	"one-clvm/tarmode/imagestream"
 )
 
 // planCopy makes an image of what its PATH names.
@@ -66,50 +67,7 @@ func (d *Driver) copyFile(ctx context.Context, c *call, file *os.File, record *o
 	if mode.Tar() {
 		return d.copyArchive(ctx, c, file, mode, record)
 	}
-	compressed, err := c.compression(file, mode)
-	if err != nil {
-		return err
-	}
-	if compressed == tarmode.None {
-		return d.copyPlain(ctx, c, file, record)
-	}
-	plain, err := d.decompress(ctx, file, compressed)
-	if err != nil {
-		return err
-	}
-	content := bufio.NewReader(tarmode.Gunzipped(plain, func() {
-		d.Report.Warn("behind the compressed disk there is something else, which is left out")
-	}))
-	head, err := content.Peek(diskimage.HeadSize)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return errors.Join(err, plain.Close())
-	}
-	format, err := formatOf(record, diskimage.Sniff(head), head)
-	if err != nil || format != "" {
-		if err == nil {
-			err = d.copyOwn(ctx, c, content, format)
-		}
-		return errors.Join(err, plain.Close())
-	}
-	if err := plain.Close(); err != nil {
-		return err
-	}
-	st, err := file.Stat()
-	if err != nil {
-		return err
-	}
-	least, _ := formatSize(file, st.Size(), compressed, readsOfFile) // oned may know less of it
-	if compressed != tarmode.Xz {                                    // sent as it is: only data travels
-		return d.send(ctx, c, agent.ContentDisk, tarmode.GZIP, least, whole(file))
-	}
-	return d.send(ctx, c, agent.ContentExtents, tarmode.RAW, least, func(ctx context.Context, w io.Writer) error {
-		plain, err := d.decompress(ctx, file, compressed) // the nodes do not read it
-		if err != nil {
-			return err
-		}
-		_, _, err = tarmode.SendStream(ctx, w, plain, nil)
-		return errors.Join(err, plain.Close())
-	})
+	return d.importDisk(ctx, c, file, mode, record)
 }
 
 // whole sends all of a file.
@@ -117,98 +75,6 @@ func whole(file *os.File) func(context.Context, io.Writer) error {
 	return func(_ context.Context, w io.Writer) error {
 		return steps.SendFile(w, steps.ImageFile{File: file, Once: true})
 	}
-}
-
-// copyOwn creates the image from a decompressed file in a format, which it stores in TMP_ROOT first.
-func (d *Driver) copyOwn(ctx context.Context, c *call, plain io.Reader, format diskimage.Format) error {
-	own, err := d.spool(ctx, c, plain)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.sendDisk(ctx, c, own, format), own.Close())
-}
-
-// spool stores a stream in a sparse file in TMP_ROOT. It fails if the stream is longer than c.most allows.
-func (d *Driver) spool(ctx context.Context, c *call, source io.Reader) (*os.File, error) {
-	most, err := c.most()
-	if err != nil {
-		return nil, err
-	}
-	return d.Filled(func(file *os.File) error {
-		size, _, err := tarmode.CopySparse(ctx, source, file, most, nil)
-		if errors.Is(err, tarmode.ErrTooLarge) {
-			return fmt.Errorf("the source has more than oned was told: %w: give SIZE in the template", err)
-		}
-		return errors.Join(err, file.Truncate(size))
-	})
-}
-
-// copyPlain makes the image of a disk that is not compressed.
-func (d *Driver) copyPlain(ctx context.Context, c *call, file *os.File, record *opennebula.Image) error {
-	st, err := file.Stat()
-	if err != nil {
-		return err
-	}
-	found, head, err := diskimage.Detect(file, st.Size())
-	if err != nil {
-		return err
-	}
-	format, err := formatOf(record, found, head)
-	if err != nil {
-		return err
-	}
-	return d.sendDisk(ctx, c, file, format)
-}
-
-// formatOf goes by the record's word, and by what was found in the file where it has none. An archive is
-// refused there: its bytes are no disk, and what file system is wanted only its owner knows. Of a new image
-// neither DRIVER nor a MODE other than RAW is such a word: up to OpenNebula 5.12 DRIVER is for libvirt, and a
-// compressed disk can be in a format, too.
-func formatOf(record *opennebula.Image, found diskimage.Format, head []byte) (diskimage.Format, error) {
-	words, bytesAreMeant := []string{record.Format, record.Template["FORMAT"]}, strings.EqualFold(record.Template["MODE"], string(tarmode.RAW))
-	if record.Source != "" {
-		words, bytesAreMeant = append(words, record.Template["DRIVER"]), record.Template["MODE"] != ""
-	}
-	format, said := steps.RecordedFormat(words...)
-	switch {
-	case said || bytesAreMeant:
-		return format, nil
-	case diskimage.Misfit(head) != "":
-		return "", fmt.Errorf("%w: %s; or say MODE=\"RAW\" in the image's template, for its bytes as they are", ErrRefused, diskimage.Misfit(head))
-	case diskimage.IsTar(head):
-		return "", fmt.Errorf("%w: it is an archive: say so in the image's template, with MODE=\"TGZ\", FSTYPE and SIZE, or MODE=\"RAW\" for its bytes as they are", ErrRefused)
-	}
-	return found, nil
-}
-
-// sendDisk makes the image of the disk that is in a file, which nobody else changes.
-func (d *Driver) sendDisk(ctx context.Context, c *call, file *os.File, format diskimage.Format) error {
-	most, err := c.most()
-	if err != nil {
-		return err
-	}
-	disk, err := format.Open(ctx, file, c.Image.Path)
-	if err != nil {
-		return err
-	}
-	if format != "" && disk.Size > most {
-		return diskimage.NewError(diskimage.ErrRefused, "the disk is too large", c.Image.Path, fmt.Sprintf("it has %d bytes, and the limit is %d", disk.Size, most))
-	}
-	return d.send(ctx, c, agent.ContentExtents, tarmode.RAW, disk.Size, func(ctx context.Context, w io.Writer) error {
-		return steps.SendDisk(ctx, w, steps.ImageFile{File: file, Once: true}, disk)
-	})
-}
-
-// send has a node make the image of what write writes, which begins anew at each call. The
-// volume is never smaller than the content needs, as far as known.
-func (d *Driver) send(ctx context.Context, c *call, content agent.Content, mode tarmode.Mode, least int64, write func(context.Context, io.Writer) error) error {
-	q := c.request(agent.OpMakeImage)
-	q.Content, q.Mode = content, mode
-	var err error
-	if q.Size, err = c.copiedSize(least); err != nil {
-		return err
-	}
-	return d.make(ctx, c, q, write)
 }
 
 func (d *Driver) make(ctx context.Context, c *call, q agent.Request, write func(context.Context, io.Writer) error) error {
@@ -264,7 +130,7 @@ func (d *Driver) copyArchive(ctx context.Context, c *call, file *os.File, mode t
 		defer archive.Close() // only read
 	}
 	if err := inspect(archive, mode, c.Image.Type == opennebula.ImageOS); err != nil {
-		return fmt.Errorf("image file: %w", err)
+		return tarmode.NameArchive(err, c.Image.Path)
 	}
 	q := c.request(agent.OpMakeImage)
 	q.Content, q.Mode, q.FSType, q.FSDefaults = agent.ContentTar, mode, fstype, record.DefaultFeatures
@@ -309,7 +175,7 @@ func (d *Driver) readable(ctx context.Context, c *call, file *os.File) (*os.File
 	if compressed, err := tarmode.SniffFile(file); err != nil || compressed != tarmode.Xz {
 		return file, err
 	}
-	plain, err := d.decompress(ctx, file, tarmode.Xz)
+	plain, err := d.openContent(ctx, c, readFromStart(file), imagestream.Options{KeepOVA: true})
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package datastore
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"one-clvm/agent"
 	"one-clvm/internal/diskimage"
+	"one-clvm/internal/diskimage/diskimagetest"
 	"one-clvm/internal/run"
 	"one-clvm/opennebula"
 	"one-clvm/tarmode"
@@ -21,18 +23,12 @@ import (
 
 func TestCopyOfADisk(t *testing.T) {
 	disk := someDisk()
-	for name, c := range map[string]struct {
-		program string
-		content agent.Content
-	}{
-		"raw": {"", agent.ContentExtents}, "gzip": {"gzip", agent.ContentDisk}, "bzip2": {"bzip2", agent.ContentDisk},
-		"zstd": {"zstd", agent.ContentDisk}, "xz": {"xz", agent.ContentExtents},
-	} {
+	for name, program := range map[string]string{"raw": "", "gzip": "gzip", "bzip2": "bzip2", "zstd": "zstd", "xz": "xz"} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			content := disk
-			if c.program != "" {
-				content = b.packed(c.program, disk)
+			if program != "" {
+				content = b.packed(program, disk)
 			}
 			require.NoError(t, b.do("cp", image{"PATH": b.file("disk", content), "SIZE": "3"}, nil))
 			assert.Equal(t, "lv-oneimg-7 raw\n", b.stdout.String())
@@ -40,7 +36,7 @@ func TestCopyOfADisk(t *testing.T) {
 			require.Len(t, b.asked, 1)
 			q := b.asked[0]
 			assert.Equal(t, agent.OpMakeImage, q.Op)
-			assert.Equal(t, c.content, q.Content)
+			assert.Equal(t, agent.ContentExtents, q.Content)
 			assert.Equal(t, &agent.Image{Group: "vg-one", ID: 7}, q.Image)
 			assert.EqualValues(t, 3<<20, q.Size)
 			for _, yes := range []string{"YES", "yes", "True"} {
@@ -84,18 +80,16 @@ func TestCopyThatIsSentAgain(t *testing.T) {
 // Whoever registers an archive, and does not say that it is one, would get a disk that holds its bytes.
 func TestArchivesWithoutAWord(t *testing.T) {
 	b := newBench(t)
-	ova := make([]byte, 1024)
-	copy(ova, "appliance.ovf")
-	copy(ova[257:], "ustar")
+	ova := diskimagetest.Tar(t, diskimagetest.OVF())
 	for name, c := range map[string]struct {
 		content []byte
 		advice  string
 	}{
 		"ZIP": {[]byte("PK\x03\x04"), "a ZIP archive"}, "QED, compressed": {b.packed("gzip", []byte("QED\x00")), "qemu-img convert"},
-		"tar, compressed": {b.tgz(), `MODE="TGZ"`}, "OVA": {ova, "it is an OVA"}, "OVA, compressed": {b.packed("gzip", ova), "it is an OVA"},
+		"tar, compressed": {b.tgz(), `MODE="TGZ"`}, "OVA": {ova, "the OVA contains no disk"}, "OVA, compressed": {b.packed("gzip", ova), "the OVA contains no disk"},
 	} {
 		err := b.do("cp", image{"PATH": b.file("x", c.content), "SIZE": "10"}, nil)
-		require.ErrorIs(t, err, ErrRefused, name)
+		assert.True(t, errors.Is(err, ErrRefused) || errors.Is(err, diskimage.ErrRefused), name)
 		require.ErrorContains(t, err, c.advice, name)
 	}
 	assert.Empty(t, b.asked)
@@ -116,8 +110,10 @@ func TestFormatOf(t *testing.T) {
 		"bytes": {"", map[string]string{"MODE": "raw"}, ""}, "named": {"", map[string]string{"FORMAT": "raw"}, ""},
 		"another image": {"/x", nil, found}, "a saved disk": {"/x", map[string]string{"MODE": "GZIP"}, ""}, "a raw one": {"/x", map[string]string{"DRIVER": "raw"}, ""},
 	} {
-		format, err := formatOf(&opennebula.Image{Source: c.source, Template: c.template}, found, qcow2Of(1<<30, 0))
-		require.NoError(t, err)
+		format, specified := getSpecifiedFormat(&opennebula.Image{Source: c.source, Template: c.template})
+		if !specified {
+			format = found
+		}
 		assert.Equal(t, c.want, format, name)
 	}
 }

@@ -199,7 +199,7 @@ func TestMost(t *testing.T) {
 	require.NoError(t, err)
 	assert.EqualValues(t, 180<<20+spare, most)
 	var out bytes.Buffer
-	_, err = (&server{content: make([]byte, 3000)}).start(t).copy(t.Context(), &bounded{&out, 2000})
+	_, err = (&server{content: make([]byte, 3000)}).start(t).copy(t.Context(), &bounded{&out, 2000, c.reportTooLarge("")})
 	require.ErrorIs(t, err, tarmode.ErrTooLarge)
 	assert.LessOrEqual(t, out.Len(), 2000)
 }

@@ -10,8 +10,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"one-clvm/agent"
 	"one-clvm/disks/steps"
+	"one-clvm/internal/diskimage"
 	"one-clvm/internal/failpoint"
 	"one-clvm/internal/publish"
 	"one-clvm/opennebula"
@@ -141,10 +144,10 @@ func (d *Driver) planCloneFile(c *call, path string) ([]steps.Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	return []steps.Step{{What: "copy " + path + " to " + to, Here: func(context.Context) error {
+	return []steps.Step{{What: "copy " + path + " to " + to, Here: func(ctx context.Context) error {
 		err := errors.Join(c.makeBase(), c.clearFiles())
 		if err == nil {
-			err = copyWhole(path, to)
+			err = cloneFile(ctx, path, to)
 		}
 		if err != nil {
 			return err
@@ -153,14 +156,22 @@ func (d *Driver) planCloneFile(c *call, path string) ([]steps.Step, error) {
 	}}}, nil
 }
 
-func copyWhole(from, to string) error {
+// cloneFile copies a file atomically. It shares the blocks if the file system supports reflinks, and otherwise copies only
+// the data.
+func cloneFile(ctx context.Context, from, to string) error {
 	source, err := os.Open(from)
 	if err != nil {
 		return fmt.Errorf("image file: %w", err)
 	}
 	defer source.Close() // only read
 	return publish.Write(to, func(target *publish.File) error {
-		_, err := io.Copy(target, source)
+		if unix.IoctlFileClone(int(target.Fd()), int(source.Fd())) == nil {
+			return nil
+		}
+		content, err := diskimage.Format("").Open(ctx, source, from)
+		if err == nil {
+			_, err = content.WriteFile(ctx, target.File, func(int64) {})
+		}
 		return err
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"one-clvm/internal/diskimage/diskimagetest"
 	"one-clvm/opennebula"
 	"one-clvm/test/fakeoned"
 )
@@ -97,6 +98,7 @@ func TestArchivesUnderEveryRelease(t *testing.T) {
 func TestImagesThatAreRefusedAtOnce(t *testing.T) {
 	r := startRegistration(t, "7.4.0")
 	good := r.tgz()
+	large := r.packed("gzip", diskimagetest.Tar(t, diskimagetest.Member{Name: "etc", Content: make([]byte, 1<<20)})) // stat reads its beginning
 	for _, c := range []struct {
 		archive       []byte
 		template, why string
@@ -104,7 +106,7 @@ func TestImagesThatAreRefusedAtOnce(t *testing.T) {
 		{good, `MODE="ZIP"`, "ZIP"}, {good, `MODE="TGZ" FSTYPE="ntfs"`, "ntfs"}, {good, `MODE="TGZ" FSTYPE="vfat"`, "vfat"}, {good, `MODE="TGZ" FSTYPE="swap"`, "swap"},
 		{good, `MODE="TGZ" LV_SIZE="8 GB"`, "8 GB"}, {good, `MODE="TGZ" UNPACK="1"`, "UNPACK"},
 		{r.archive("etc", "/srv/root/etc"), `MODE="TGZ"`, "/srv/root/etc"}, {r.archive("root/etc", "root/usr"), `MODE="TGZ"`, "tar -C root"},
-		{good[:len(good)-9], `MODE="TGZ"`, "cut short"}, {append(good, "behind"...), `MODE="TGZ"`, "something else behind"},
+		{large[:len(large)-9], `MODE="TGZ"`, "the archive is truncated"}, {append(good, "behind"...), `MODE="TGZ"`, "something else behind"},
 	} {
 		image := r.create(fmt.Sprintf("NAME=\"x\" PATH=%q %s", r.file("rootfs.tgz", c.archive), c.template))
 		assert.Equal(t, opennebula.ImageError, image.State, c.template)

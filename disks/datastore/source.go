@@ -17,6 +17,7 @@ import (
 
 	"one-clvm/cxmrc"
 	"one-clvm/internal/clock"
+	"one-clvm/internal/diskimage"
 	"one-clvm/lvm"
 	"one-clvm/tarmode"
 )
@@ -68,7 +69,7 @@ func (d *Driver) fetch(ctx context.Context, c *call, to *os.File) error {
 	if err != nil {
 		return err
 	}
-	w := limited(ctx, io.MultiWriter(sums.writers(&bounded{to, most})...), limit)
+	w := limited(ctx, io.MultiWriter(sums.writers(&bounded{to, most, c.reportTooLarge(fmt.Sprintf("the download has more than %d MiB", most>>20))})...), limit)
 	n, err := d.fetcher(c, c.Image.Path).copy(ctx, w)
 	if err != nil {
 		return err
@@ -143,12 +144,29 @@ func (c *call) most() (int64, error) {
 	return size + size/8 + spare, err
 }
 
-// copiedSize is that of a disk that is copied: what oned knows, SIZE of the template, or so many bytes, whichever
-// is the largest.
-func (c *call) copiedSize(least int64) (int64, error) {
-	size, err := c.size("", least)
-	if err != nil {
-		return 0, err
+// isApp reports whether the image is exported from a marketplace. oned then records the app's SIZE and does not call stat.
+func (c *call) isApp() bool { return c.Image.Template["FROM_APP"] != "" }
+
+// reportTooLarge returns the error for a source that exceeds c.most. evidence states the size of the source.
+func (c *call) reportTooLarge(evidence string) error {
+	evidence += fmt.Sprintf(", but OpenNebula has recorded %d MiB; ", c.Image.Size)
+	if c.isApp() {
+		return diskimage.NewError(tarmode.ErrTooLarge, "the SIZE of the marketplace app is too small", c.Image.Path,
+			evidence+`have the app's SIZE corrected, or import the URL with "oneimage create --path"`)
+	}
+	return diskimage.NewError(tarmode.ErrTooLarge, "the source is larger than the image", c.Image.Path, evidence+"give SIZE in the template")
+}
+
+// copiedSize returns the size in bytes of the volume for a disk of least bytes: the largest of least, oned's size and SIZE
+// in the template. DEFAULT_LV_SIZE applies only if both least and oned's size are 0.
+func (c *call) copiedSize(least int64) (size int64, err error) {
+	if size = least; least == 0 || c.Image.Size != 0 {
+		if size, err = c.size("", least); err != nil {
+			return 0, err
+		}
+	}
+	if c.Image.Template["SIZE"] == "" {
+		return size, nil
 	}
 	return c.size(c.Image.Template["SIZE"], size)
 }
@@ -163,11 +181,12 @@ func (c *call) size(template string, least int64) (int64, error) {
 type bounded struct {
 	io.Writer
 	left int64
+	full error // the result of a write beyond the limit
 }
 
 func (b *bounded) Write(p []byte) (int, error) {
 	if int64(len(p)) > b.left {
-		return 0, fmt.Errorf("%w: the source has more than oned was told: give SIZE in the template", tarmode.ErrTooLarge)
+		return 0, b.full
 	}
 	b.left -= int64(len(p))
 	return b.Writer.Write(p)

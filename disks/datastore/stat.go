@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"one-clvm/agent"
@@ -16,6 +15,7 @@ import (
 	"one-clvm/lvm"
 	"one-clvm/opennebula"
 	"one-clvm/tarmode"
+	"one-clvm/tarmode/imagestream"
 )
 
 // countTime is how long stat reads a source whose format does not tell its size: oned gives
@@ -29,8 +29,9 @@ const (
 	readsOfAddress = 64
 )
 
-// described is within how much of a file all formats tell the disk's size; a VHDX does so last.
-const described = 4 << 20
+// maxHeader is how many bytes of a stream are read to find the size of its disk. A VHDX may specify the size after its
+// block allocation table.
+const maxHeader = 64 << 20
 
 // planStat prints how large the image of a source will be, in MiB.
 func (d *Driver) planStat(ctx context.Context, c *call) ([]steps.Step, error) {
@@ -101,54 +102,88 @@ func (d *Driver) sizeOfFile(ctx context.Context, c *call) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return d.measure(ctx, c, file, info.Size(), readsOfFile, func(ctx context.Context, kind tarmode.Compression) (io.ReadCloser, error) {
-		return d.decompress(ctx, file, kind)
-	})
+	return d.measure(ctx, c, file, info.Size(), readsOfFile, func() (io.ReadCloser, error) { return readFromStart(file), nil })
 }
 
-// measure tells a disk's size by the words of its format: raw by the file's, QCOW2 and its like, zstd
-// and xz by their own. gzip and bzip2 tell none that can be trusted: what plain gives is
-// counted.
-func (d *Driver) measure(ctx context.Context, c *call, file io.ReaderAt, size int64, reads int, plain func(context.Context, tarmode.Compression) (io.ReadCloser, error)) (int64, error) {
-	kind, err := c.compression(file, "")
+// measure returns the size in bytes of the disk in a file of size bytes. open returns the file as a stream, which is
+// needed only for a compressed file or an archive.
+func (d *Driver) measure(ctx context.Context, c *call, file io.ReaderAt, size int64, reads int, open func() (io.ReadCloser, error)) (int64, error) {
+	_, head, err := diskimage.Detect(file, -1)
 	if err != nil {
 		return 0, err
 	}
-	if kind == tarmode.None {
+	if !diskimage.IsTar(head) && (c.keepsCompression() || tarmode.Sniff(head) == tarmode.None) {
 		return c.plainSize(file, size)
 	}
-	r, err := plain(ctx, kind)
+	source, err := open()
 	if err != nil {
 		return 0, err
 	}
-	head := make([]byte, diskimage.HeadSize)
-	n, err := io.ReadFull(r, head)
-	if err = ignoreEnd(err); err != nil {
-		return 0, errors.Join(err, r.Close())
+	content, err := d.openContent(ctx, c, source, imagestream.Options{KeepCompression: c.keepsCompression()})
+	if err != nil {
+		return 0, err
 	}
-	if diskimage.IsTar(head[:n]) { // what counts is the disk that it is to fill
-		disk, err := c.size(c.Image.Asked, 0)
-		return disk, errors.Join(err, r.Close())
+	disk, err := c.measureContent(content, file, size, reads)
+	return disk, errors.Join(err, content.Close())
+}
+
+// measureContent returns the size in bytes of the disk in the content of a file. It counts the bytes of a raw disk only
+// if the file does not state their number, or if the disk may be a fixed VHD whose footer would add a MiB.
+func (c *call) measureContent(content *imagestream.Stream, file io.ReaderAt, size int64, reads int) (int64, error) {
+	switch format := diskimage.Sniff(content.Head); {
+	case !content.IsWrapped():
+		return c.plainSize(file, size)
+	case diskimage.IsTar(content.Head): // the size of the disk that the archive is unpacked to
+		return c.size(c.Image.Asked, 0)
+	case format != "":
+		return format.DiskSize(&headerReader{stream: content}, -1, content.Name)
 	}
-	if format := diskimage.Sniff(head[:n]); format != "" {
-		more, err := io.ReadAll(io.LimitReader(tarmode.Gunzipped(r, func() {}), described))
-		if err != nil {
-			return 0, errors.Join(err, r.Close())
+	stated, ok := findStatedSize(content, file, size, reads)
+	if ok && !dependsOnFooter(stated) {
+		return stated, nil
+	}
+	// The name is checked by cp, because oned does not pass the template, which may specify a raw disk, to stat.
+	count, err := counted(diskimage.TrimVHDFooter(content, content.Name, false))
+	if ok && errors.Is(err, errUntold) {
+		return stated, nil
+	}
+	return count, err
+}
+
+// findStatedSize returns the size of the content in bytes if an OVA, or an xz or zstd file, states it.
+func findStatedSize(content *imagestream.Stream, file io.ReaderAt, size int64, reads int) (int64, bool) {
+	if content.InOVA {
+		return content.Size, content.Size >= 0
+	}
+	if _, far := file.(*remote); far && content.Compression == tarmode.Zstd { // each block would cost a request
+		if stated, _, ok := frameSize(file, 0); ok {
+			return stated, true
 		}
-		raw := slices.Concat(head[:n], more)
-		disk, err := format.DiskSize(bytes.NewReader(raw), int64(len(raw)), c.Image.Path)
-		return disk, errors.Join(err, r.Close())
 	}
-	if _, far := file.(*remote); far && kind == tarmode.Zstd { // where each block would be a request
-		if known, _, ok := frameSize(file, 0); ok {
-			return known, r.Close()
-		}
+	return formatSize(file, size, content.Compression, reads)
+}
+
+// dependsOnFooter reports whether content of size bytes takes one MiB less without the footer of a VHD.
+func dependsOnFooter(size int64) bool {
+	return size > 1<<20 && (size-1)%(1<<20) < diskimage.VHDFooterSize
+}
+
+// headerReader provides random access to the first maxHeader bytes of a stream. It reads no further than necessary.
+type headerReader struct {
+	stream io.Reader
+	read   bytes.Buffer
+}
+
+// ReadAt implements io.ReaderAt.
+func (h *headerReader) ReadAt(p []byte, off int64) (int, error) {
+	end := off + int64(len(p))
+	if end > maxHeader {
+		return 0, fmt.Errorf("%w within the first %d MiB: unpack the file, or, since OpenNebula 7.4, give SIZE in the template", errUntold, maxHeader>>20)
 	}
-	if known, ok := formatSize(file, size, kind, reads); ok {
-		return known, r.Close()
+	if _, err := h.read.ReadFrom(io.LimitReader(h.stream, end-int64(h.read.Len()))); err != nil {
+		return 0, err
 	}
-	count, err := counted(tarmode.Gunzipped(r, func() {}), n) // the node says so
-	return count, errors.Join(err, r.Close())
+	return bytes.NewReader(h.read.Bytes()).ReadAt(p, off)
 }
 
 // plainSize: a disk that begins like an archive counts no less than it is.
@@ -169,9 +204,9 @@ func (c *call) plainSize(file io.ReaderAt, size int64) (int64, error) {
 }
 
 // counted reads to the end, as long as oned waits.
-func counted(r io.Reader, already int) (int64, error) {
+func counted(r io.Reader) (int64, error) {
 	deadline := time.Now().Add(countTime)
-	total := int64(already)
+	total := int64(0)
 	for time.Now().Before(deadline) {
 		n, err := io.CopyN(io.Discard, r, 16<<20)
 		total += n
@@ -199,23 +234,13 @@ func (d *Driver) sizeOfAddress(ctx context.Context, c *call) (int64, error) {
 	if err = errors.Join(ignoreEnd(err), body.Close()); err != nil {
 		return 0, fmt.Errorf("fetch %s: %w", f.url, err)
 	}
-	if kind := tarmode.Sniff(head[:n]); kind == tarmode.None && f.size < 0 && diskimage.Sniff(head[:n]) == "" {
+	if kind := tarmode.Sniff(head[:n]); kind == tarmode.None && f.size < 0 && diskimage.Sniff(head[:n]) == "" && !diskimage.IsOVA(head[:n]) {
 		if what := diskimage.Misfit(head[:n]); what != "" {
 			return 0, fmt.Errorf("%w: %s: %s", ErrRefused, f.url, what)
 		}
 		return 0, fmt.Errorf("%w, nor does the server of %s: since OpenNebula 7.4, give SIZE in the template", errUntold, f.url)
 	}
-	return d.measure(ctx, c, &remote{ctx, f, head[:n]}, f.size, readsOfAddress, func(ctx context.Context, kind tarmode.Compression) (io.ReadCloser, error) {
-		whole, err := f.open(ctx, 0, func() {})
-		if err != nil {
-			return nil, err
-		}
-		plain, err := d.decompressStream(ctx, whole, kind)
-		if err != nil {
-			return nil, errors.Join(err, whole.Close())
-		}
-		return &both{plain, whole}, nil
-	})
+	return d.measure(ctx, c, &remote{ctx, f, head[:n]}, f.size, readsOfAddress, func() (io.ReadCloser, error) { return f.open(ctx, 0, func() {}) })
 }
 
 func ignoreEnd(err error) error {
@@ -224,16 +249,6 @@ func ignoreEnd(err error) error {
 	}
 	return err
 }
-
-// both is a decompressor with its source, which is closed first: the decompressor waits for
-// a read that is under way.
-type both struct {
-	io.ReadCloser
-	source io.Closer
-}
-
-// Close closes the source, then what reads it.
-func (b *both) Close() error { return errors.Join(b.source.Close(), b.ReadCloser.Close()) }
 
 // remote reads parts of a file at an address.
 type remote struct {

@@ -52,7 +52,8 @@ func (x *Executor) Filled(fill func(*os.File) error) (*os.File, error) {
 }
 
 // DiskSize returns the size in bytes of the disk in a file. It reads only the header of a file in a format.
-func DiskSize(file *os.File, format diskimage.Format) (int64, error) {
+// name appears in the errors.
+func DiskSize(file *os.File, format diskimage.Format, name string) (int64, error) {
 	info, err := file.Stat()
 	switch {
 	case err != nil:
@@ -60,7 +61,7 @@ func DiskSize(file *os.File, format diskimage.Format) (int64, error) {
 	case info.Size() == 0:
 		return 0, errors.New("it is empty")
 	}
-	return format.DiskSize(file, info.Size(), file.Name())
+	return format.DiskSize(file, info.Size(), name)
 }
 
 // ImageFile is a file that is sent to a node.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"compress/zlib"
 	"errors"
-	"hash/crc32"
 	"maps"
 	"math"
 	"os"
@@ -179,8 +178,9 @@ func TestVHDXLogEntryCountsOnlyWithItsChecksum(t *testing.T) {
 	file := diskimagetest.AddVHDXLog(diskimagetest.Read(t, diskimagetest.Convert(t, disk, "VHDX dynamic")))
 	_, err := readDisk(t, VHDX, file)
 	require.ErrorContains(t, err, "has a log to replay")
-	entry := file[bytes.Index(file, []byte("loge")):][:vhdxHeaderSize]
-	little.PutUint32(entry[4:], crc32.ChecksumIEEE(entry))
+	_, checksum, found := bytes.Cut(file, []byte("loge"))
+	require.True(t, found)
+	checksum[0]++
 	have, err := readDisk(t, VHDX, file)
 	require.NoError(t, err)
 	assert.True(t, bytes.Equal(disk, have))

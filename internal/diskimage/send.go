@@ -1,6 +1,7 @@
 package diskimage
 
 import (
+	"cmp"
 	"context"
 	"os"
 
@@ -62,7 +63,7 @@ func (d *Disk) Send(ctx context.Context, write func(off int64, p []byte) error) 
 	})
 	err := work.Wait()
 	for p := range started { // only after an error; no goroutine may read the file after Send has returned
-		<-p.done
+		err = cmp.Or(err, <-p.done)
 	}
 	return err
 }

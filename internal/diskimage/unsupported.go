@@ -83,6 +83,16 @@ func Misfit(head []byte) string {
 	return ""
 }
 
+// CheckSupported returns an error that matches kind if Misfit describes the file. name is the user's path or URL.
+// override states how the user imports the file nevertheless.
+func CheckSupported(head []byte, kind error, name, override string) error {
+	description, advice, found := strings.Cut(Misfit(head), ": ")
+	if !found {
+		return nil
+	}
+	return NewError(kind, "the file"+strings.TrimPrefix(description, "it"), name, advice+"; or "+override)
+}
+
 // listMembers returns the names of the members at the start of an archive, up to the first directory.
 func listMembers(head []byte) []string {
 	var names []string

@@ -130,19 +130,21 @@ func CheckRawName(name string) error {
 }
 
 // TrimVHDFooter returns a reader of the raw disk in a stream that is either a raw disk or a fixed VHD. The reader omits
-// the footer of a VHD. At the end of the stream, it fails if the VHD is truncated or CheckRawName fails.
-func TrimVHDFooter(stream io.Reader, name string) io.Reader {
-	return &footerTrimmer{stream: stream, name: name, buffer: make([]byte, 256<<10)}
+// the footer of a VHD. At the end of the stream, it fails if the VHD is damaged. With checkName, it also fails if there is
+// no footer and CheckRawName fails.
+func TrimVHDFooter(stream io.Reader, name string, checkName bool) io.Reader {
+	return &footerTrimmer{stream: stream, name: name, checkName: checkName, buffer: make([]byte, 256<<10)}
 }
 
 // footerTrimmer holds back the last VHDFooterSize bytes of a stream until the stream ends.
 type footerTrimmer struct {
-	stream  io.Reader
-	name    string
-	buffer  []byte
-	pending []byte // the part of buffer that Read has not returned
-	passed  int64  // bytes that Read has returned
-	end     error  // what follows pending, once the stream has ended
+	stream    io.Reader
+	name      string
+	checkName bool
+	buffer    []byte
+	pending   []byte // the part of buffer that Read has not returned
+	passed    int64  // bytes that Read has returned
+	end       error  // what follows pending, once the stream has ended
 }
 
 func (t *footerTrimmer) Read(p []byte) (int, error) {
@@ -170,8 +172,11 @@ func (t *footerTrimmer) Read(p []byte) (int, error) {
 func (t *footerTrimmer) trim() error {
 	size := t.passed + int64(len(t.pending))
 	at, err := findVHDFooter(t, size)
-	if err != nil || at == 0 {
-		return errors.Join(err, CheckRawName(t.name))
+	switch {
+	case err == nil && at == 0 && t.checkName:
+		return CheckRawName(t.name)
+	case err != nil, at == 0:
+		return err
 	}
 	if _, err := VHD.DiskSize(t, size, t.name); err != nil {
 		return err

@@ -123,6 +123,35 @@ func OVF(disks ...string) Member {
 `, &files, &section)}
 }
 
+// WriteVagrantBox returns a box for libvirt, whose disk file is box.img.
+func WriteVagrantBox(t testing.TB) []byte {
+	t.Helper()
+	disk := Read(t, Convert(t, NewDisk(1<<20), "QCOW2"))
+	return Compress(t, "gzip", Tar(t, Member{"metadata.json", []byte(`{"provider":"libvirt"}`)}, Member{"Vagrantfile", nil}, Member{"box.img", disk}))
+}
+
+// BadFile is an image file that must be refused with a message that contains Cause.
+type BadFile struct {
+	Content       []byte
+	Format, Cause string
+}
+
+// WriteBadFiles returns truncated and unsupported image files by their names.
+func WriteBadFiles(t testing.TB) map[string]BadFile {
+	t.Helper()
+	convert := func(variant string) []byte { return Read(t, Convert(t, NewDisk(4<<20), variant)) }
+	vmdk, vdi, vhdx := convert("VMDK sparse"), convert("VDI dynamic"), convert("VHDX dynamic")
+	snapshot := slices.Clone(vdi)
+	copy(snapshot[424:], "the parent's ID.")
+	return map[string]BadFile{
+		"cut-off.vmdk":         {vmdk[:len(vmdk)/2], "vmdk", "is truncated"},
+		"cut-off.vdi":          {vdi[:len(vdi)/2], "vdi", "is truncated"},
+		"snapshot.vdi.gz":      {Compress(t, "gzip", snapshot), "vdi", "is a snapshot"},
+		"sectors-4096.vhdx.gz": {Compress(t, "gzip", SetVHDXSectors4096(vhdx)), "vhdx", "4096-byte sectors"},
+		"with-log.vhdx.gz":     {Compress(t, "gzip", AddVHDXLog(vhdx)), "vhdx", "has a log"},
+	}
+}
+
 // CountRead calls do and returns how many bytes this process and its children have read in that time.
 // The count includes holes of files, pipes and sockets.
 func CountRead(t testing.TB, do func()) int64 {
