@@ -1,13 +1,11 @@
 package mkimage
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -150,7 +148,7 @@ func (j *job) transcode(ctx context.Context, to io.Writer) error {
 		return err
 	}
 	counted := &counter{ctx: ctx, r: source, told: func(n int64) { j.Progress(n, total) }}
-	err = inspected(counted, to)
+	err = tarmode.NameArchive(inspected(counted, to), j.getSourceName())
 	j.result.Content = counted.n
 	return errors.Join(err, source.Close())
 }
@@ -175,11 +173,7 @@ func (j *job) disk(ctx context.Context, file *publish.File) error {
 	}
 	err = j.rawDisk(ctx, raw.File)
 	if err == nil {
-		source := &counter{ctx: ctx, r: io.NewSectionReader(raw, 0, j.result.Size), told: func(n int64) { j.Progress(n, j.result.Size) }}
-		err = j.packed(file, func(w io.Writer) error {
-			_, err := io.Copy(w, source)
-			return err
-		})
+		err = j.compressDisk(ctx, raw.File, file)
 	}
 	return errors.Join(err, raw.Discard())
 }
@@ -187,82 +181,19 @@ func (j *job) disk(ctx context.Context, file *publish.File) error {
 // rawDisk fills an empty file with a disk.
 func (j *job) rawDisk(ctx context.Context, to *os.File) (err error) {
 	switch j.Format {
-	case Raw:
-		err = j.copyRaw(ctx, to)
 	case Nothing, Directory, Tar:
 		err = j.makeFS(ctx, to)
 		if err == nil && j.mounts() {
 			err = j.unpack(ctx, to)
 		}
 	default:
-		err = j.convert(ctx, to)
+		err = j.copyDisk(ctx, to)
 	}
 	if err != nil {
 		return err
-	}
-	if j.Size > 0 && j.Size < j.result.Size {
-		return fmt.Errorf("the disk has %d bytes, more than the %d of --size: it is not cut off", j.result.Size, j.Size)
 	}
 	j.result.Size = max(j.result.Size, j.Size)
 	return to.Truncate(j.result.Size)
-}
-
-func (j *job) copyRaw(ctx context.Context, to *os.File) error {
-	source, total, err := j.openDisk(ctx)
-	if err != nil {
-		return err
-	}
-	size, read, err := tarmode.CopySparse(ctx, source, to, lvm.MaxSize, func(n int64) { j.Progress(n, total) })
-	if err == nil && size == 0 {
-		err = errors.New("the disk is empty")
-	}
-	j.result.Size, j.result.Content = lvm.RoundUp(size, lvm.SectorSize), read
-	return errors.Join(err, source.Close())
-}
-
-func (j *job) convert(ctx context.Context, to *os.File) error {
-	source, err := j.openWhole(ctx)
-	if err != nil {
-		return err
-	}
-	disk, err := j.Format.disk().Open(ctx, source.File, j.From)
-	if err == nil {
-		j.result.Size = disk.Size
-		_, err = disk.WriteFile(ctx, to, func(n int64) { j.Progress(n, disk.Size) })
-	}
-	j.result.Content = j.result.Size
-	return errors.Join(err, source.Discard())
-}
-
-// openWhole opens the source for random access. It stores standard input or a compressed file in a nameless file first.
-func (j *job) openWhole(ctx context.Context) (*publish.File, error) {
-	source, _, err := j.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if file, is := source.(*os.File); is {
-		if c, err := tarmode.SniffFile(file); err != nil || c == tarmode.None {
-			return &publish.File{File: file}, err
-		}
-	}
-	buffered := bufio.NewReader(source)
-	if c := compressionOf(buffered); c != tarmode.None {
-		if source, err = j.decompress(ctx, buffered, source, c); err != nil {
-			return nil, err
-		}
-	} else {
-		source = &layered{buffered, source.Close}
-	}
-	defer source.Close()                            // only read
-	temp, err := publish.Create(j.path + ".source") // it never gets its name
-	if err != nil {
-		return nil, err
-	}
-	size, _, err := tarmode.CopySparse(ctx, source, temp, math.MaxInt64, nil)
-	if err = errors.Join(err, temp.Truncate(size)); err != nil {
-		return nil, errors.Join(err, temp.Discard())
-	}
-	return temp, nil
 }
 
 // makeFS makes a file system in the file, with the files of a directory if there is one:

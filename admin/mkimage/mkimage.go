@@ -37,13 +37,14 @@ const (
 	Directory Format = "dir"
 	Tar       Format = "tar" // compressed in any way, or not at all
 	Raw       Format = "raw"
+	OVA       Format = "ova" // with one disk, whose format is detected
 )
 
 // disk is the format of a file that holds a disk, "" for all else.
 func (f Format) disk() diskimage.Format { return diskimage.ParseFormat(string(f)) }
 
 // IsDisk says whether the source is a disk, which keeps what it has.
-func (f Format) IsDisk() bool { return f == Raw || f.disk() != "" }
+func (f Format) IsDisk() bool { return f == Raw || f == OVA || f.disk() != "" }
 
 // Request is what somebody wants.
 type Request struct {

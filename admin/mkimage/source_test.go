@@ -90,7 +90,7 @@ func TestSourcesThatMayBeTwoThings(t *testing.T) {
 	qcow2, vhd := append([]byte("QFI\xfb\x00\x00\x00\x03"), make([]byte, 1024)...), make([]byte, 2048)
 	copy(vhd[1536:], "conectix") // at its end
 	for want, content := range map[string][]byte{
-		"--format qcow2": qcow2, "--format vhd": vhd, "--format tar": archiveOf(t, "etc/hostname"), "OVA": archiveOf(t, "appliance.ovf"), "ZIP": []byte("PK\x03\x04"),
+		"--format qcow2": qcow2, "--format vhd": vhd, "--format tar": archiveOf(t, "etc/hostname"), "disk.vmdk": archiveOf(t, "disk.vmdk"), "ZIP": []byte("PK\x03\x04"),
 	} {
 		sources := map[string][]byte{"plain": content, "compressed": packed(t, "gzip", content)}
 		if want == "--format vhd" {

@@ -51,7 +51,7 @@ func mkimageCommand() *cobra.Command {
 	flags.StringVar(&f.size, "size", "", "`SIZE` of the disk when it is deployed; else that of the source disk")
 	flags.StringVar(&f.request.FSType, "fstype", "", "file system: `"+strings.Join(cxmrc.FSTypes, "|")+"`; else DEFAULT_FSTYPE")
 	flags.StringVar(&f.request.From, "from", "", "made of `DIR|FILE`, or of standard input (-); else an empty file system")
-	flags.StringVar(&f.format, "format", "", "what the source is: `dir|tar|raw|qcow2|vmdk|vdi|vhd|vhdx`; else a directory, an archive where the mode is a tar, or a raw disk")
+	flags.StringVar(&f.format, "format", "", "what the source is: `dir|tar|raw|qcow2|vmdk|vdi|vhd|vhdx|ova`; else a directory, an archive where the mode is a tar, or a raw disk")
 	flags.StringVar(&f.mode, "mode", "", "what the image is: `RAW|GZIP|TGZ|ZSTD|TZST`; else the MODE of the datastore, or RAW of a disk")
 	flags.StringVar(&f.request.Host, "node", "", "of a volume on the SAN: the `NODE` that makes it; else the driver chooses one (also as --host)")
 	flags.BoolVar(&f.request.Register, "register", false, "make it known to OpenNebula")
@@ -96,7 +96,7 @@ func formatOf(said mkimage.Format, q mkimage.Request) (mkimage.Format, error) {
 	case said == mkimage.Directory, said == mkimage.Tar, said.IsDisk():
 		return said, nil
 	case said != mkimage.Nothing:
-		return said, fmt.Errorf("%w: --format %s is none of dir, tar, raw, qcow2, vmdk, vdi, vhd, vhdx", command.ErrUsage, said)
+		return said, fmt.Errorf("%w: --format %s is none of dir, tar, raw, qcow2, vmdk, vdi, vhd, vhdx, ova", command.ErrUsage, said)
 	case q.From == "-":
 		if q.Mode == "" {
 			return said, fmt.Errorf("%w: what comes on standard input? say --format tar or --format raw", command.ErrUsage)

@@ -60,7 +60,7 @@ func TestDisksOfOtherPrograms(t *testing.T) {
 			assert.True(t, string(disk) == string(have), "made by a person")
 			refused := s.people("mkimage", "--datastore", "100", "--name", name, "--from", file)
 			assert.Equal(t, 2, refused.Status)
-			assert.Contains(t, refused.Stderr, "say --format "+format)
+			assert.Contains(t, refused.Stderr, "specify --format "+format)
 
 			kept := s.image(7, map[string]string{"SIZE": "8M"})
 			s.root("install", "-o", "oneadmin", file, kept.Source)
