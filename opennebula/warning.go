@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"one-clvm/internal/failpoint"
 )
 
 // WarningAttribute is the attribute of a VM's user template, or of an image's template, that lists the drivers' recent
@@ -61,7 +63,9 @@ func (c *Client) addWarnings(ctx context.Context, kind string, id int, warnings 
 	if err != nil {
 		return fmt.Errorf("%s %d: %w", kind, id, err)
 	}
-	return c.merge(ctx, kind, id, []Attribute{{Name: WarningAttribute, Value: joinWarnings(warnings, attributes(template)[WarningAttribute])}})
+	err = c.merge(ctx, kind, id, []Attribute{{Name: WarningAttribute, Value: joinWarnings(warnings, attributes(template)[WarningAttribute])}})
+	failpoint.Hit("warnings.stored")
+	return err
 }
 
 // templateSafe replaces what would end a quoted value in a template, or a CDATA section in oned's XML.
