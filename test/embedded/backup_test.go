@@ -245,20 +245,24 @@ func TestBackupOfADiskThatIsWrittenInBetween(t *testing.T) {
 	s.deleteHome()
 }
 
-// A release before this one has let OpenNebula trim a block from the base of the chain. The backup is refused while
+// Under an earlier release, OpenNebula has trimmed a block from the base of the chain. The backup is refused while
 // the datastore has RSYNC_SPARSIFY. Without the setting, the next increment restores the trimmed block.
 func TestChainThatWasSparsified(t *testing.T) {
-	s := start(t, testbed.Options{})
+	s := withFailpoints(t, start)
 	s.volatile()
 	s.root("dd", "if=/dev/urandom", "of="+device(0), "bs=64k", "count=4", "status=none", "conv=notrunc,fsync")
-	backUp := func(increment int, sparsify string) testbed.Result {
+	prebackup := func(increment int, sparsify string) testbed.Command {
 		s.oned.Put(fakeoned.Datastores, 110, "<DATASTORE><ID>110</ID><DS_MAD>rsync</DS_MAD><TYPE>3</TYPE><TEMPLATE><RSYNC_SPARSIFY>"+sparsify+"</RSYNC_SPARSIFY></TEMPLATE></DATASTORE>")
 		document := strings.Replace(s.withChain(increment), "<MODE>", "<KEEP_LAST>1</KEEP_LAST><LAST_DATASTORE_ID>110</LAST_DATASTORE_ID><MODE>", 1)
-		return s.verbOn(document, "prebackup", ofBackup...)
+		return testbed.Command{Argv: append([]string{testbed.Verb("prebackup")}, ofBackup...), Stdin: document}
+	}
+	backUp := func(increment int, sparsify string) testbed.Result {
+		return must(t, s.machine.Start, prebackup(increment, sparsify)).Wait()
 	}
 	require.Zero(t, backUp(0, "NO").Status)
 	s.root("qemu-io", "-f", "qcow2", "-c", "discard 64k 64k", s.keep(0)) // as virt-sparsify does to a deleted file
 
+	s.killAt("digests.removed", 0, prebackup(1, "YES"))
 	s.failed(backUp(1, "YES"), "RSYNC_SPARSIFY", "onedatastore update 110")
 	assert.False(t, exists(home+"/backup"))
 	require.Zero(t, backUp(1, "NO").Status)
