@@ -140,9 +140,14 @@ LAB_PACKAGES = ./test/lab/ $(filter-out ./test/lab/,$(addprefix ./,$(sort $(dir 
 test-lab: all-deps $(NFPM) ## Run the tests on emulated nodes that share a SAN (LABFLAGS=-short: a part)
 	@.ci/go-test lab -tags lab -p 4 -parallel 32 -count 1 -timeout 3h $(LABFLAGS) $(LAB_PACKAGES)
 
+# Each test configures OpenNebula from its installed state, so each needs its own process and namespaces.
+ONED_TESTS = $(shell sed -n 's/^func \(Test[A-Za-z]*\).t \*testing.*/\1/p' test/oned/*_test.go)
+
 .PHONY: test-oned
 test-oned: all-deps $(NFPM) ## Let the OpenNebula that is installed here lead VMs on such nodes (needs root; ONE_LOCATION=…: not that of packages)
-	@.ci/go-test oned -tags oned -count 1 -timeout 3h $(ONEDFLAGS) ./test/oned
+	@for test in $(if $(findstring -run,$(ONEDFLAGS)),chosen,$(ONED_TESTS)); do \
+		.ci/go-test oned -tags oned -count 1 -timeout 3h -run "^$$test\$$" $(ONEDFLAGS) ./test/oned; \
+	done
 
 .PHONY: lab
 lab: all-deps ## Start such nodes to work on (PROFILE=cluster) and say how to use them
