@@ -65,16 +65,16 @@ func runVerb(ctx context.Context, verb string, argv []string, io command.Stdio) 
 }
 
 // describeCall names a driver action and its VM, or the ID that a datastore action received, for the system log.
-func describeCall(verb string, argv []string) string {
-	if call, err := opennebula.ParseTM(verb, argv); err == nil && call.VM >= 0 {
-		return fmt.Sprintf("%s of VM %d", verb, call.VM)
+func describeCall(action string, argv []string) string {
+	if call, err := opennebula.ParseTM(action, argv); err == nil && call.VM >= 0 {
+		return fmt.Sprintf("%s of VM %d", action, call.VM)
 	}
 	if len(argv) > 0 {
 		if id, err := opennebula.ParseID(argv[len(argv)-1]); err == nil {
-			return fmt.Sprintf("%s %d", verb, id)
+			return fmt.Sprintf("%s %d", action, id)
 		}
 	}
-	return verb
+	return action
 }
 
 // beFoundByCancel: onevm backup-cancel (6.8 and newer) ends what has "prebackup" in its command line, if its name
