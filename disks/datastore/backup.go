@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"path"
 	"slices"
 	"strconv"
@@ -16,7 +15,6 @@ import (
 	"one-clvm/internal/diskimage"
 	"one-clvm/internal/lazyregexp"
 	"one-clvm/opennebula"
-	"one-clvm/tarmode"
 )
 
 // backupPattern is the PATH of a disk in a backup, as oneimage restore makes it:
@@ -79,10 +77,7 @@ func (d *Driver) mayRestore(ctx context.Context, c *call) error {
 // backup determines the format and the size of the disk, because oned's record of both may be wrong.
 func (d *Driver) copyBackup(ctx context.Context, c *call) error {
 	return d.ReadBackup(ctx, c.Image.Path, func(content *bufio.Reader, format diskimage.Format) error {
-		file, err := d.Filled(func(file *os.File) error {
-			size, _, err := tarmode.CopySparse(ctx, content, file, math.MaxInt64, nil)
-			return errors.Join(err, file.Truncate(size))
-		})
+		file, err := d.createSparseCopy(ctx, content, math.MaxInt64)
 		if err != nil {
 			return err
 		}

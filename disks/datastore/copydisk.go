@@ -158,11 +158,18 @@ func (d *Driver) spool(ctx context.Context, c *call, source io.Reader) (*os.File
 	if err != nil {
 		return nil, err
 	}
+	file, err := d.createSparseCopy(ctx, source, most)
+	if errors.Is(err, tarmode.ErrTooLarge) {
+		return nil, c.reportTooLarge(fmt.Sprintf("the unpacked file has more than %d MiB", most>>20))
+	}
+	return file, err
+}
+
+// createSparseCopy stores a stream in a sparse file in TMP_ROOT. It returns tarmode.ErrTooLarge if the stream has more
+// than limit bytes.
+func (d *Driver) createSparseCopy(ctx context.Context, source io.Reader, limit int64) (*os.File, error) {
 	return d.Filled(func(file *os.File) error {
-		size, _, err := tarmode.CopySparse(ctx, source, file, most, nil)
-		if errors.Is(err, tarmode.ErrTooLarge) {
-			return c.reportTooLarge(fmt.Sprintf("the unpacked file has more than %d MiB", most>>20))
-		}
+		size, _, err := tarmode.CopySparse(ctx, source, file, limit, nil)
 		return errors.Join(err, file.Truncate(size))
 	})
 }
