@@ -1,0 +1,56 @@
+package onedconf
+
+import (
+	"slices"
+	"strings"
+
+	"one-clvm/opennebula"
+)
+
+// Datastore is one whose template lacks attributes.
+type Datastore struct {
+	opennebula.Datastore
+	Missing []opennebula.Attribute
+}
+
+// Datastores are those of all that lack something; none before the first that is the suite's, since oned
+// refuses to hear of a transfer manager that it was not started with.
+func (w Wiring) Datastores(all []opennebula.Datastore, files opennebula.Files) []Datastore {
+	if !slices.ContainsFunc(all, func(ds opennebula.Datastore) bool { return ds.TMMAD == StorageDriver }) {
+		return nil
+	}
+	var lacking []Datastore
+	for _, ds := range all {
+		if missing := w.attributesOf(files.Datastore(ds)); len(missing) > 0 {
+			lacking = append(lacking, Datastore{ds, missing})
+		}
+	}
+	return lacking
+}
+
+// attributesOf are those that a datastore's template lacks, or has with another value, and
+// that TM_MAD_CONF cannot say for it. Where disks of images take space and what becomes of their
+// snapshots it says once for all datastores; that volatile disks are block devices, for none: oned
+// goes by what the system datastore itself says. Of the datastores that are not the suite's only those
+// of kernels lack something: OpenNebula's own driver for them copies none (src/tm_mad/local/clone, 7.0
+// to 7.4), and tells nobody.
+func (w Wiring) attributesOf(ds opennebula.Datastore) []opennebula.Attribute {
+	var all []opennebula.Attribute
+	switch {
+	case ds.Type == opennebula.DatastoreFile && ds.TMMAD == "local":
+		return []opennebula.Attribute{{Name: "TM_MAD", Value: StorageDriver}}
+	case ds.TMMAD != StorageDriver:
+	case ds.Type == opennebula.DatastoreSystem && w.Release.AtLeast(6, 4, 1): // before, oned refuses it
+		all = []opennebula.Attribute{{Name: "DISK_TYPE", Value: "BLOCK"}}
+	case ds.Type == opennebula.DatastoreImage && w.since([2]int{4, 4}):
+		lent, copied, snapshots := "SYSTEM", "SYSTEM", "NO" // image files are copied into the system datastore's group
+		if ds.DSMAD == StorageDriver {
+			lent, copied, snapshots = "NONE", "SELF", "YES"
+		}
+		all = []opennebula.Attribute{{Name: "LN_TARGET", Value: lent}, {Name: "CLONE_TARGET", Value: copied}, {Name: "DISK_TYPE", Value: "BLOCK"}}
+		if w.since([2]int{7, 0}) {
+			all = append(all, opennebula.Attribute{Name: "PERSISTENT_SNAPSHOTS", Value: snapshots})
+		}
+	}
+	return slices.DeleteFunc(all, func(a opennebula.Attribute) bool { return strings.EqualFold(ds.Template[a.Name], a.Value) })
+}
