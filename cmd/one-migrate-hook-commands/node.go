@@ -57,7 +57,7 @@ func theCluster() (*hook.Nodes, error) {
 
 // ask is the question of where VMs are, as a stack answers it.
 func ask(cfg *cxmrc.Config, stack string, programs run.Runner) (*hook.Nodes, error) {
-	client := &virsh.Client{Runner: programs, MigrationURI: cfg.String("MIGRATION_URI")}
+	client := &virsh.Client{Runner: programs, MigrationURI: cfg.MigrationURI()}
 	nodes := &hook.Nodes{Now: time.Now, Active: func(ctx context.Context, node string) ([]string, error) {
 		return client.Active(ctx, cfg.String("LIBVIRT_URI"), node)
 	}}

@@ -41,11 +41,11 @@ func runAgent(ctx context.Context, _ []string, io command.Stdio) int {
 	config.Xen = xen
 	warnDriver := func(text string) { _ = json.NewEncoder(io.Out).Encode(vmm.Line{Log: text, Warn: true}) } // Serve notices a lost driver
 	a := &vmm.Agent{
-		Config: config, Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(warnDriver), Runner: runner, Clock: clock.Real{},
+		Config: config, Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(cfg, warnDriver), Runner: runner, Clock: clock.Real{},
 		Stack: func(document func() (string, error)) (cluster.Stack, error) { return stack(cfg, runner, document) },
 	}
 	if name == pacemaker.Name {
-		a.Peer = remoteArgv
+		a.Peer = peerArgv(cfg)
 	}
 	if err := a.Serve(ctx, io.In, io.Out); err != nil {
 		return 1 // it has been told
@@ -55,12 +55,13 @@ func runAgent(ctx context.Context, _ []string, io command.Stdio) int {
 
 // runResource is Pacemaker's resource agent. Not every action needs a configuration.
 func runResource(ctx context.Context, config string, runner run.Runner, argv []string, io command.Stdio) int {
-	r := &vmm.Resource{Runner: runner, Clock: clock.Real{}, Root: "/", Agents: volumeAgents(warnLocally(io)), Env: os.Getenv, Stdout: io.Out, Stderr: io.Err, Peer: remoteArgv}
+	r := &vmm.Resource{Runner: runner, Clock: clock.Real{}, Root: "/", Env: os.Getenv, Stdout: io.Out, Stderr: io.Err}
 	cfg, err := cxmrc.LoadAgent(config)
 	if err != nil {
 		cfg, r.Unconfigured = cxmrc.Defaults(cxmrc.Agent), err
 	}
 	r.Config, r.Groups = settings(cfg), cfg.List("ALLOWED_VGS")
+	r.Agents, r.Peer = volumeAgents(cfg, warnLocally(io)), peerArgv(cfg)
 	return r.Do(ctx, argv[0])
 }
 
@@ -69,7 +70,7 @@ func programs() run.Runner { return run.Exec{Env: failpoint.Environment()} }
 
 func settings(cfg *cxmrc.Config) vmm.Config {
 	return vmm.Config{
-		HomeBases: cfg.List("HOME_BASE"), Hypervisor: cfg.String("LIBVIRT_URI"), MigrationURI: cfg.String("MIGRATION_URI"),
+		HomeBases: cfg.List("HOME_BASE"), Hypervisor: cfg.String("LIBVIRT_URI"), MigrationURI: cfg.MigrationURI(),
 		MigrateOptions: cfg.List("MIGRATE_OPTIONS"), After: cfg.String("PACEMAKER_AFTER"), LockDir: cfg.String("LOCK_DIR"),
 		XenFiles: cfg.String("CFG_DIR"), Remotes: cfg.String("REMOTES"), Owner: cfg.String("OWNER"),
 	}
@@ -88,7 +89,7 @@ func stack(cfg *cxmrc.Config, runner run.Runner, document func() (string, error)
 	if err != nil {
 		return nil, err
 	}
-	client := &virsh.Client{Runner: runner, MigrationURI: cfg.String("MIGRATION_URI"), MigrateOptions: cfg.List("MIGRATE_OPTIONS"), Document: document}
+	client := &virsh.Client{Runner: runner, MigrationURI: cfg.MigrationURI(), MigrateOptions: cfg.List("MIGRATE_OPTIONS"), Document: document}
 	underXen := &xen.Client{Runner: runner, Program: program}
 	switch {
 	case name == pacemaker.Name:
@@ -164,7 +165,10 @@ func tell(config string, argv []string, io command.Stdio) {
 }
 
 // nodes reach tm-clvm's agent, on this node and on others.
-type nodes struct{ client *agent.Client }
+type nodes struct {
+	client     *agent.Client
+	sshOptions []string
+}
 
 // tmClvm is the program on every node.
 const tmClvm = "/usr/libexec/one-clvm/tm-clvm"
@@ -181,8 +185,8 @@ func warnLocally(io command.Stdio) func(text string) {
 }
 
 // volumeAgents returns a client of tm-clvm's agents that passes their warnings to warn.
-func volumeAgents(warn func(text string)) vmm.Agents {
-	return nodes{&agent.Client{
+func volumeAgents(cfg *cxmrc.Config, warn func(text string)) vmm.Agents {
+	return nodes{sshOptions: cfg.MigrationSSHOptions(), client: &agent.Client{
 		Runner: programs(), Version: version.String(), StallTimeout: agent.StallTimeout,
 		OnLog: func(l agent.LogLine) {
 			if l.Level == "warn" {
@@ -196,7 +200,7 @@ func volumeAgents(warn func(text string)) vmm.Agents {
 func (n nodes) Do(ctx context.Context, host string, q agent.Request) (agent.Result, error) {
 	to := agent.Local("this node", tmClvm)
 	if host != vmm.Here {
-		to = agent.Remote(host, "ssh", nil, 10*time.Second, tmClvm)
+		to = agent.Remote(host, "ssh", n.sshOptions, connectTimeout, tmClvm)
 	}
 	return n.client.Do(ctx, to, q, agent.Transfer{})
 }
@@ -209,7 +213,7 @@ func libvirtHook(config string, io command.Stdio) (*vmm.LibvirtHook, error) {
 	}
 	runner := programs()
 	return &vmm.LibvirtHook{
-		Agent:  &vmm.Agent{Config: settings(cfg), Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(warnLocally(io)), Runner: runner, Clock: clock.Real{}},
+		Agent:  &vmm.Agent{Config: settings(cfg), Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(cfg, warnLocally(io)), Runner: runner, Clock: clock.Real{}},
 		Stderr: io.Err, Later: later(runner, run.HasSystemd()),
 	}, nil
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -111,6 +110,7 @@ var entrances = []entry{
 			return runLibvirtHook(ctx, cxmrc.AgentPath, argv, io)
 		}},
 	{"networks post|clean DOMAIN", "What that hook leaves behind for network drivers.", 2, 2, runNetworks},
+	{"peer", "Serves another node's live migration; the forced SSH command of MIGRATION_KEY.", 0, 0, runPeer},
 }
 
 // takes says whether it is called as it should be; else the tree of commands has the answer.
@@ -223,5 +223,5 @@ const installed = "/usr/libexec/one-clvm/vmm-rhcs"
 
 // remoteArgv is the privileged end of another node; the remote shell sees fixed words only.
 func remoteArgv(host string) []string {
-	return agent.Remote(host, "ssh", nil, 10*time.Second, installed).Argv
+	return agent.Remote(host, "ssh", nil, connectTimeout, installed).Argv
 }
