@@ -53,7 +53,7 @@ func (s *site) hostsAnswer() {
 				ready++
 			}
 		}
-		return ready == len(s.Nodes)
+		return ready == len(list)
 	})
 }
 

@@ -156,8 +156,14 @@ func (s *site) step(name string, do func()) {
 	labtest.Part(&s.T, name, do)
 }
 
-// installFrontEnd makes this machine what is named: a frontend, which may be a node as well.
+// installFrontEnd installs the named parts of one-clvm ("frontend", "node") on this machine and configures oned.
 func (s *site) installFrontEnd(what ...string) {
+	s.installOneCLVM(what...)
+	s.tuneOned()
+}
+
+// installOneCLVM installs the named parts of one-clvm on this machine and runs "tm-clvm setup frontend".
+func (s *site) installOneCLVM(what ...string) {
 	if s.location == "" {
 		install := []string{"-i"}
 		for _, name := range append(what, "common") {
@@ -177,6 +183,10 @@ func (s *site) installFrontEnd(what ...string) {
 	}
 	s.edit(s.variable+"/remotes/etc/tm/clvm/cxmrc", `\z`, settings)
 	s.root("tm-clvm setup frontend --yes")
+}
+
+// tuneOned adapts OpenNebula's configuration to a busy machine without KVM or Internet access.
+func (s *site) tuneOned() {
 	s.edit(s.etc+"/oned.conf", `(MONITORING_INTERVAL_DATASTORE\s*=) 300`, "${1} 30") // an image needs to know of free space
 	s.edit(s.etc+"/oned.conf", `(-m http),[^"]*`, "${1}")                            // the other markets are in the Internet
 	s.edit(s.etc+"/defaultrc", `\z`, "PRIORITY=0\n")                                 // at 19 drivers get nothing beside the nodes' emulators
@@ -189,7 +199,17 @@ func (s *site) installFrontEnd(what ...string) {
 	}
 	// There is no KVM below the lab, which /usr/bin/kvm, the default of older releases, wants.
 	s.edit(s.etc+"/vmm_exec/vmm_exec_kvm.conf", `\z`, "EMULATOR = /usr/bin/qemu-kvm-one\n")
-	s.edit(s.etc+"/oned.conf", `(?s)(VM_MAD = \[[^\]]*?NAME\s*=\s*"(?:kvm|rhcs)"[^\]]*?TYPE\s*=\s*)"kvm"`, `${1}"qemu"`)
+	s.emulateDomains()
+}
+
+var kvmDomainType = regexp.MustCompile(`(?s)(VM_MAD = \[[^\]]*?NAME\s*=\s*"(?:kvm|rhcs)"[^\]]*?TYPE\s*=\s*)"kvm"`)
+
+// emulateDomains makes the drivers kvm and rhcs in oned.conf create domains of the type qemu. It is idempotent.
+func (s *site) emulateDomains() {
+	s.Helper()
+	text, err := os.ReadFile(s.etc + "/oned.conf")
+	require.NoError(s, err)
+	s.file(s.etc+"/oned.conf", kvmDomainType.ReplaceAllString(string(text), `${1}"qemu"`))
 }
 
 // startOned starts it with data of its own.
@@ -199,7 +219,20 @@ func (s *site) startOned() {
 	}
 	s.root("install -d -o oneadmin -g oneadmin %s/datastores %s/vms %s/.one /run/one /run/lock/one", s.variable, s.variable, oneadminHome)
 	s.file(".one/one_auth", "oneadmin:opennebula\n")
-	c := s.asOneadmin(s.programs+"/oned", "-f")
+	s.runOned()
+}
+
+const onedPIDFile = "/run/one/oned.pid"
+
+// restartOned stops oned and starts it again with the same database.
+func (s *site) restartOned() {
+	s.root("start-stop-daemon --stop --pidfile %s --user oneadmin --remove-pidfile --retry TERM/120", onedPIDFile)
+	s.runOned()
+}
+
+// runOned starts oned and waits until its API answers.
+func (s *site) runOned() {
+	c := s.asOneadmin("start-stop-daemon", "--start", "--make-pidfile", "--pidfile", onedPIDFile, "--chdir", oneadminHome, "--exec", s.programs+"/oned", "--", "-f")
 	c.Env = append(c.Env, "LC_ALL=C", "PATH=/usr/lib/one/sh/override:"+run.Path) // as its unit has them
 	ended := s.daemon(c)
 	var err error

@@ -77,11 +77,7 @@ func startAlone(t *testing.T) *site {
 	require.True(t, s.can("make increments of raw disks"))
 	s.step("the suite", func() {
 		s.installFrontEnd("frontend", "node")
-		s.edit(cluster.AgentConf, `#STACK=.*`, "STACK=standalone")
-		s.edit(cluster.AgentConf, `#HOME_BASE=.*`, "HOME_BASE="+s.variable+"/datastores")
-		s.edit(cluster.AgentConf, `#FILE_VG_DIR=.*`, "FILE_VG_DIR="+inFiles())
-		s.root("tm-clvm setup node --vg %s --yes", cluster.Group)
-		s.root("tm-clvm vg create %s --size 64G", cluster.Group)
+		s.setUpStandaloneNode()
 		require.NoError(s, build.Program(s.Context(), "/usr/local/sbin/virsh", "./test/virsh"))
 		s.edit(s.etc+"/monitord.conf", `\z`, `IM_MAD = [ NAME = "dummy", EXECUTABLE = "one_im_sh", ARGUMENTS = "-r 3 -t 15 -w 90 dummy", THREADS = 0 ]`+"\n")
 		s.root("ln -sfn %s/remotes /var/tmp/one", s.variable)
@@ -91,13 +87,28 @@ func startAlone(t *testing.T) *site {
 	s.step("oned starts", s.startOned)
 	s.step("host, datastores, image", func() {
 		s.creates("onehost create fe --im dummy --vm rhcs")
-		s.datastore(files, "DS_MAD = \"fs\"\nTM_MAD = \"clvm\"\n")
-		s.datastore("images", "DS_MAD = \"clvm\"\nTM_MAD = \"clvm\"\n")
-		s.datastore(san, "TYPE = \"SYSTEM_DS\"\nTM_MAD = \"clvm\"\nVG_NAME = \""+cluster.Group+"\"\nBRIDGE_LIST = \"fe\"\n")
-		s.root("tm-clvm setup frontend --yes")
+		s.createLocalDatastores()
 		s.image("disk", s.file("/var/tmp/disk.img", string(random(64<<20))))
 	})
 	return s
+}
+
+// setUpStandaloneNode configures this machine as a node without a cluster manager, and creates a file-backed VG.
+func (s *site) setUpStandaloneNode() {
+	s.edit(cluster.AgentConf, `#STACK=.*`, "STACK=standalone")
+	s.edit(cluster.AgentConf, `#HOME_BASE=.*`, "HOME_BASE="+s.variable+"/datastores")
+	s.edit(cluster.AgentConf, `#FILE_VG_DIR=.*`, "FILE_VG_DIR="+inFiles())
+	s.root("tm-clvm setup node --vg %s --yes", cluster.Group)
+	s.root("tm-clvm vg create %s --size 64G", cluster.Group)
+}
+
+// createLocalDatastores creates the image datastores "plain" (files) and "images" (SAN), and the system datastore
+// "san", with this machine as their only host.
+func (s *site) createLocalDatastores() {
+	s.datastore(files, "DS_MAD = \"fs\"\nTM_MAD = \"clvm\"\n")
+	s.datastore("images", "DS_MAD = \"clvm\"\nTM_MAD = \"clvm\"\n")
+	s.datastore(san, "TYPE = \"SYSTEM_DS\"\nTM_MAD = \"clvm\"\nVG_NAME = \""+cluster.Group+"\"\nBRIDGE_LIST = \"fe\"\n")
+	s.root("tm-clvm setup frontend --yes")
 }
 
 // inFiles is where the volume groups are. All machines see each other's loop devices: the path is this one's alone.
