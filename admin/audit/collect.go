@@ -47,6 +47,11 @@ func (a *Auditor) Collect(ctx context.Context, t Target) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
+	if t.Datastore == opennebula.None {
+		if err := a.addClustersOfVMs(ctx, before, s); err != nil {
+			return nil, err
+		}
+	}
 	hosts := []string{t.Node}
 	if t.Node == "" {
 		if hosts, err = a.hosts(ctx, s); err != nil {
@@ -99,12 +104,59 @@ func (a *Auditor) datastores(ctx context.Context, t Target, s *State) error {
 	if s.Group == "" {
 		s.Group = a.Config.String("VG_NAME")
 	}
+	var system, image []opennebula.Datastore
 	for _, ds := range all {
-		if group, _ := steps.GroupOf(&ds, configs[ds.ID]); ds.IsSystem() && group == s.Group {
+		switch group, _ := steps.GroupOf(&ds, configs[ds.ID]); {
+		case group != s.Group:
+		case ds.IsSystem():
 			s.Bases[ds.ID] = path.Clean("/" + ds.BasePath)
+			system = append(system, ds)
+		default:
+			image = append(image, ds)
 		}
 	}
+	switch {
+	case t.Datastore != opennebula.None:
+	case len(system) > 0: // An image datastore can also be in a cluster that has no access to the SAN.
+		s.Clusters = listClusters(system)
+	default:
+		s.Clusters = listClusters(image)
+	}
 	return nil
+}
+
+// listClusters returns the OpenNebula clusters of the datastores. It returns nil, which stands for all clusters, if a
+// datastore is in no cluster.
+func listClusters(datastores []opennebula.Datastore) []int {
+	var clusters []int
+	for _, ds := range datastores {
+		if len(ds.ClusterIDs) == 0 {
+			return nil
+		}
+		clusters = append(clusters, ds.ClusterIDs...)
+	}
+	return clusters
+}
+
+// addClustersOfVMs adds the clusters whose hosts have a VM of the volume group to s.Clusters. A host keeps its VMs
+// when the host or the datastore is moved to another cluster.
+func (a *Auditor) addClustersOfVMs(ctx context.Context, vms []opennebula.VM, s *State) error {
+	if len(s.Clusters) == 0 {
+		return nil
+	}
+	used := map[string]bool{}
+	for _, vm := range vms {
+		if s.IsInGroup(vm) {
+			used[host(vm)] = true
+		}
+	}
+	hosts, err := a.Records.Hosts(ctx)
+	for _, h := range hosts {
+		if used[h.Name] && !s.covers(h.ClusterID) {
+			s.Clusters = append(s.Clusters, h.ClusterID)
+		}
+	}
+	return err
 }
 
 // hosts are all but those that are said to be off: VMs run on a disabled one, too. One that oned

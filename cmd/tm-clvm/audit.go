@@ -87,12 +87,16 @@ func auditOnce(ctx context.Context, auditor *audit.Auditor, o auditOptions, io c
 	if o.asJSON {
 		return state, found, json.NewEncoder(io.Out).Encode(append([]audit.Finding{}, found...)) // never null
 	}
-	printFindings(found, io)
+	printFindings(state, found, io)
 	return state, found, nil
 }
 
-func printFindings(found []audit.Finding, io command.Stdio) {
-	if len(found) == 0 {
+func printFindings(state *audit.State, found []audit.Finding, io command.Stdio) {
+	switch {
+	case len(found) > 0:
+	case len(state.Unasked) > 0:
+		fmt.Fprintln(io.Out, "the audit is incomplete: no findings on the nodes that answered")
+	default:
 		fmt.Fprintln(io.Out, "everything is as it should be")
 	}
 	paint := terminal.For(io.Out)
