@@ -121,6 +121,8 @@ type judge struct {
 	found []Finding
 	told  map[string]bool
 	about string // what an ok says; "" the check's own sentence
+	// absent names the subject of the check if no node has that subject, for example "cluster".
+	absent string
 }
 
 func newJudge(v *View, check string) *judge {
@@ -187,11 +189,12 @@ func start(n Node, service, program string) *Fix {
 	return fix(n.Name, "%s", program)
 }
 
-// Run makes all checks; each has at least one finding, which is OK where nothing is wrong.
-// Those that nobody answered are named in one more.
+// Run runs all checks and returns their findings. A check that finds nothing wrong has one finding with the severity
+// OK. Checks that do not apply to the installation share one finding, and so do checks that could not run.
 func Run(v *View) []Finding {
 	var all []Finding
 	var skipped []string
+	inapplicable := map[string][]string{} // check names by their absent subject
 	for _, c := range Checks() {
 		if !c.needs.met(v) {
 			skipped = append(skipped, c.Name)
@@ -199,11 +202,18 @@ func Run(v *View) []Finding {
 		}
 		j := newJudge(v, c.Name)
 		c.judge(j)
-		if len(j.found) == 0 {
+		switch {
+		case len(j.found) > 0:
+		case j.absent != "":
+			inapplicable[j.absent] = append(inapplicable[j.absent], c.Name)
+		default:
 			j.add(OK, "", nil, "%s", cmp.Or(j.about, c.Why))
 		}
 		slices.SortStableFunc(j.found, func(a, b Finding) int { return strings.Compare(a.Node, b.Node) })
 		all = append(all, j.found...)
+	}
+	if len(inapplicable) > 0 {
+		all = append(all, summarizeInapplicable(inapplicable))
 	}
 	if len(skipped) > 0 {
 		all = append(all, Finding{Check: "unknown", Severity: Warn, Text: "not checked, because nobody answered: " + strings.Join(skipped, ", ")})

@@ -104,7 +104,11 @@ func healthy(t *testing.T) *View {
 func TestHealthy(t *testing.T) {
 	found := Run(healthy(t))
 	assert.True(t, Clean(found), "%+v", found)
-	assert.Len(t, found, len(Checks()), "one line each")
+	for _, c := range Checks() {
+		assert.True(t, slices.ContainsFunc(found, func(f Finding) bool {
+			return f.Check == c.Name || f.Check == notApplicable && strings.Contains(f.Text, c.Name)
+		}), "%s is not mentioned", c.Name)
+	}
 }
 
 // The same on NFS, and under sanlock: what does not apply there is not asked for.

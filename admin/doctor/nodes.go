@@ -323,13 +323,11 @@ const restartLibvirt = "systemctl restart $(systemctl -q is-active virtqemud.soc
 const GuestShutdown = "virt-guest-shutdown.target"
 
 func libvirt(j *judge) {
-	installed := 0
 	j.each(func(n Node, f *facts.Facts) {
 		file, told := f.Files[facts.QemuFile]
 		if !told || file.Missing {
 			return
 		}
-		installed++
 		if p := f.Pacemaker; p != nil && p.After != nil && !slices.Contains(p.After, GuestShutdown) {
 			j.fail(n.Name, install(n, j.View, "pacemaker", "", " && systemctl daemon-reload && systemctl start "+GuestShutdown),
 				"systemd stops it beside Pacemaker: when this node restarts, its VMs are shut down instead of moved, and then run nowhere")
@@ -348,10 +346,6 @@ func libvirt(j *judge) {
 			j.warn(n.Name, set, "nothing that is known here (%s, %s, unix_sock_group) lets oneadmin use libvirt's socket; try on the node: runuser -u oneadmin -- virsh -c qemu:///system list", facts.PolkitOld, facts.PolkitFile)
 		}
 	})
-	if installed == 0 {
-		j.ok("no libvirt on any node")
-		return
-	}
 }
 
 // hookSSH: where a cluster manager starts VMs, its hook must be able to tell. It tried that itself: it
