@@ -19,8 +19,6 @@ import (
 
 const noLvmetad = `sed -i '/^[[:space:]]*use_lvmetad[[:space:]]*=/d' /etc/lvm/lvm.conf && echo 'global { use_lvmetad = 0 }' >> /etc/lvm/lvm.conf && systemctl disable --now lvm2-lvmetad.service lvm2-lvmetad.socket`
 
-const copyToNode2 = "tar -cC /usr/libexec/one-clvm tm-clvm vmm-rhcs one-migrate-hook one-migrate-hook-commands | ssh root@node2 'mkdir -p /usr/libexec/one-clvm && tar -xC /usr/libexec/one-clvm'"
-
 // faults are what can be wrong, each alone: how the view shows it, what is found, where,
 // and the command that mends it.
 var faults = []struct {
@@ -84,7 +82,7 @@ var faults = []struct {
 	}, "oned.conf", "", Warn, `datastore 1 needs DISK_TYPE="BLOCK"`, "", setupFrontEnd},
 	{"no sudo rule", func(v *View, _, _ *facts.Facts) {
 		v.Nodes[1].Facts, v.Nodes[1].Err = nil, errors.New("node2: no agent answered: ssh: exit status 1: sudo: a password is required; install sudoers.d/one-clvm on that node")
-	}, "ssh", "node2", Fail, "by sudo", "", copyToNode2 + " && /usr/libexec/one-clvm/tm-clvm doctor print sudoers | ssh root@node2 install -o root -g root -m 0440 /dev/stdin /etc/sudoers.d/one-clvm"},
+	}, "ssh", "node2", Fail, "by sudo", "node2", "/usr/libexec/one-clvm/tm-clvm doctor print sudoers | install -D -o root -g root -m 0440 /dev/stdin /etc/sudoers.d/one-clvm"},
 	{"unknown host key", func(v *View, _, _ *facts.Facts) {
 		v.Nodes[1].Facts, v.Nodes[1].Err = nil, errors.New("node2: no agent answered: Host key verification failed.")
 	}, "ssh", "node2", Fail, "compare the key", "", "runuser -u oneadmin -- ssh-keyscan node2 >> ~oneadmin/.ssh/known_hosts"},
@@ -93,7 +91,7 @@ var faults = []struct {
 	}, "ssh", "node2", Fail, "cannot be trusted", "node2", "chmod go-w /etc/one-clvm/agent.conf"},
 	{"not installed", func(v *View, _, _ *facts.Facts) {
 		v.Nodes[1].Facts, v.Nodes[1].Err = nil, errors.New("node2: no agent answered: sudo: /usr/libexec/one-clvm/tm-clvm: command not found")
-	}, "ssh", "node2", Fail, "command not found", "", copyToNode2},
+	}, "ssh", "node2", Fail, "command not found", "", ""},
 	{"no rule of the VMM driver", func(_ *View, _, two *facts.Facts) {
 		change(two, facts.SudoersVMM, func(f *facts.File) { *f = facts.File{Missing: true} })
 	}, "sudo", "node2", Fail, "one-clvm-vmm is missing: oneadmin cannot start", "node2", "/usr/libexec/one-clvm/tm-clvm doctor print sudoers-vmm | install -D -o root -g root -m 0440 /dev/stdin /etc/sudoers.d/one-clvm-vmm"},
@@ -104,13 +102,13 @@ var faults = []struct {
 		change(two, facts.SudoersFile, func(f *facts.File) { f.Content = "oneadmin ALL=(ALL) NOPASSWD: ALL\n" })
 	}, "sudo", "node2", Fail, "not as it was shipped", "node2", "/usr/libexec/one-clvm/tm-clvm doctor print sudoers | install -D -o root -g root -m 0440 /dev/stdin /etc/sudoers.d/one-clvm"},
 	{"old version", func(_ *View, _, two *facts.Facts) { two.Version = "v0.1" },
-		"version", "node2", Warn, "v0.1", "", copyToNode2},
+		"version", "node2", Warn, "v0.1", "", ""},
 	{"an old driver of VMs", func(_ *View, _, two *facts.Facts) { two.Suite = map[string]string{"vmm-rhcs": "v0.1"} },
-		"version", "node2", Warn, "its vmm-rhcs has version v0.1", "", copyToNode2},
+		"version", "node2", Warn, "its vmm-rhcs has version v0.1", "", ""},
 	{"clock", func(_ *View, _, two *facts.Facts) {
 		two.Started, two.Finished = two.Started.Add(-time.Hour), two.Finished.Add(-time.Hour)
 	},
-		"clock", "node2", Fail, "1h0m0s behind", "", "ssh root@node2 date -s @$(date +%s)"},
+		"clock", "node2", Fail, "1h0m0s behind", "node2", "date -s '+3600 seconds'"},
 	{"group not allowed", func(_ *View, _, two *facts.Facts) {
 		change(two, cxmrc.AgentPath, func(f *facts.File) { f.Content = "ALLOWED_VGS=\"vg-two\"\n" })
 	}, "agent.conf", "node2", Fail, "vg-one is not in ALLOWED_VGS", "node2", `sed -i -e '/^[[:space:]]*ALLOWED_VGS[[:space:]]*=/d' -e '$a\' /etc/one-clvm/agent.conf && echo 'ALLOWED_VGS="vg-two vg-one"' >> /etc/one-clvm/agent.conf`},
@@ -320,8 +318,10 @@ var faults = []struct {
 	{"metadata area 80 % full", func(_ *View, one, two *facts.Facts) {
 		one.LVM.Groups[0].MetadataFree, two.LVM.Groups[0].MetadataFree = 104448, 104448
 	}, "metadata", "", Warn, "80 % full", "node1", "pvcreate --metadatasize 64m NEW-DISK && vgextend vg-one NEW-DISK && pvchange --metadataignore y /dev/sda"},
-	{"clock, a little", func(_ *View, _, two *facts.Facts) { two.Finished = two.Finished.Add(5 * time.Second) },
-		"clock", "node2", Warn, "5s ahead of", "", "ssh root@node2 date -s @$(date +%s)"},
+	{"clock, a little", func(_ *View, _, two *facts.Facts) {
+		two.Started, two.Finished = two.Started.Add(5*time.Second), two.Finished.Add(5*time.Second)
+	},
+		"clock", "node2", Warn, "5s ahead of", "node2", "date -s '-5 seconds'"},
 	{"scan_lvs", func(_ *View, one, _ *facts.Facts) { one.LVM.Settings["scan_lvs"] = "1" },
 		"guests", "node1", Warn, "scan_lvs=1", "node1", `sed -i -E 's/(scan_lvs *= *)1/\10/' /etc/lvm/lvm.conf`},
 	{"wrong value in a datastore", func(v *View, _, _ *facts.Facts) { v.Oned.Datastores[0].Template["SNAPSHOT_SPACE"] = "50%" },
@@ -379,8 +379,11 @@ var faults = []struct {
 		one.Files[facts.PolkitFile] = facts.File{}
 	}, "libvirt", "node1", Fail, "user in /etc/libvirt/qemu.conf is not set", "node1", `sed -i -e '/^[[:space:]]*user[[:space:]]*=/d' -e '$a\' /etc/libvirt/qemu.conf && echo 'user = "oneadmin"' >> /etc/libvirt/qemu.conf && ` + restartLibvirt},
 	{"the hook's key is not let in", func(_ *View, one, _ *facts.Facts) {
-		one.Hook = &facts.Reach{Host: cxmrc.HookPath, Error: "frontend: Permission denied"}
-	}, "hook ssh", "node1", Fail, "Permission denied", "", `ssh root@node1 ssh-keygen -y -f /etc/one-clvm/hook.key | sed 's|^|command="/usr/libexec/one-clvm/one-migrate-hook receive",restrict |' >> ~oneadmin/.ssh/authorized_keys`},
+		one.Hook = &facts.Reach{Host: cxmrc.HookPath, Error: "frontend: Permission denied", Key: "ssh-ed25519 AAAAC3Nza+/="}
+	}, "hook ssh", "node1", Fail, "Permission denied", "", `echo 'command="/usr/libexec/one-clvm/one-migrate-hook receive",restrict ssh-ed25519 AAAAC3Nza+/=' >> ~oneadmin/.ssh/authorized_keys`},
+	{"the node reports an invalid hook key", func(_ *View, one, _ *facts.Facts) {
+		one.Hook = &facts.Reach{Host: cxmrc.HookPath, Error: "frontend: Permission denied", Key: "ssh-ed25519 AAAA'\nssh-ed25519 BBBB"}
+	}, "hook ssh", "node1", Fail, "docs/hook.md", "", ""},
 	{"the hook does not know the front-end", func(_ *View, one, _ *facts.Facts) {
 		one.Hook = &facts.Reach{Host: cxmrc.HookPath, Error: "frontend: report: ssh: exit status 255: Host key verification failed."}
 	}, "hook ssh", "node1", Fail, "Host key verification failed", "node1", "ssh-keyscan frontend >> /root/.ssh/known_hosts"},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,13 +53,13 @@ func reachable(j *judge) {
 		case m != nil:
 			j.fail(n.Name, fix(n.Name, "%s", m[1]), "%s", text)
 		case strings.Contains(text, "password is required"), strings.Contains(text, "a terminal is required"):
-			j.fail(n.Name, installAgent(n, j.View), "oneadmin may not start the agent by sudo, or it is not installed there: %s", text)
+			j.fail(n.Name, install(n, j.View, "sudoers", "", ""), "oneadmin may not start the agent by sudo: %s. If one-clvm is not installed on the node, %s", text, installPackages)
 		case strings.Contains(text, "Host key verification"):
 			j.fail(n.Name, fix("", "runuser -u oneadmin -- ssh-keyscan %s >> ~oneadmin/.ssh/known_hosts", n.Name), "%s; compare the key with that of the node before you trust it", text)
 		case strings.Contains(text, "Permission denied"):
 			j.fail(n.Name, fix("", "runuser -u oneadmin -- ssh-copy-id %s", n.Name), "%s", text)
 		case strings.Contains(text, "command not found"), strings.Contains(text, "No such file"):
-			j.fail(n.Name, copyPrograms(n, j.View), "%s", text)
+			j.fail(n.Name, nil, "%s; %s", text, installPackages)
 		default:
 			j.fail(n.Name, fix("", "runuser -u oneadmin -- ssh %s true", n.Name), "%s; the command shows more", text)
 		}
@@ -71,17 +70,9 @@ func reachable(j *judge) {
 	}
 }
 
-// copyPrograms replaces all of the suite, or brings it. tar makes new files: one that runs cannot be written to.
-func copyPrograms(n Node, v *View) *Fix {
-	dir := path.Dir(v.FrontEnd.Program)
-	return fix("", "tar -cC %s tm-clvm vmm-rhcs one-migrate-hook one-migrate-hook-commands | ssh root@%s 'mkdir -p %s && tar -xC %[3]s'", dir, n.Name, dir)
-}
-
-// installAgent brings the programs and sudo's rule for the agent. Nothing on the node can print the rule, perhaps.
-func installAgent(n Node, v *View) *Fix {
-	rule := Shipped["sudoers"]
-	return fix("", "%s && %s doctor print sudoers | ssh root@%s install -o root -g root -m %s /dev/stdin %s", copyPrograms(n, v).Command, v.FrontEnd.Program, n.Name, rule.Mode, rule.Path)
-}
+// installPackages is the advice for a node whose programs are missing or outdated. There is no command for it: root of
+// the front-end cannot log in to the nodes, and programs that run as root must not be copied through oneadmin's account.
+const installPackages = "install the front-end's version of one-clvm-common and one-clvm-node on the node, or run the playbook again"
 
 // sudoRule: what is there is as it was shipped, and what the node's part in it needs is there.
 func sudoRule(j *judge, n Node, f *facts.Facts) {
@@ -111,8 +102,8 @@ func versions(j *judge) {
 		maps.Copy(told, f.Suite)
 		for _, program := range sortedKeys(told) {
 			if told[program] != j.FrontEnd.Version {
-				j.warn(n.Name, copyPrograms(n, j.View), "its %s has version %s, the front-end %s; where it has packages, upgrade those instead", program, told[program], j.FrontEnd.Version)
-				return // the command is for all of them
+				j.warn(n.Name, nil, "its %s has version %s, the front-end %s; %s", program, told[program], j.FrontEnd.Version, installPackages)
+				return // The advice covers all programs.
 			}
 		}
 	})
@@ -132,7 +123,7 @@ func clocks(j *judge) {
 		if skew.Abs() <= skewTold {
 			return
 		}
-		set := fix("", "ssh root@%s date -s @$(date +%%s)", n.Name)
+		set := fix(n.Name, "date -s '%+.0f seconds'", -estimateOffset(n, f).Seconds())
 		if f.Tools["chronyc"] {
 			set = fix(n.Name, "chronyc makestep")
 		}
@@ -153,6 +144,12 @@ func skewOf(n Node, f *facts.Facts) time.Duration {
 		return ahead
 	}
 	return min(0, f.Started.Sub(n.Asked))
+}
+
+// estimateOffset returns how far the node's clock is ahead of the front-end's clock. Like NTP, it assumes that the request
+// and the reply took equally long.
+func estimateOffset(n Node, f *facts.Facts) time.Duration {
+	return f.Started.Sub(n.Asked)/2 + f.Finished.Sub(n.Answered)/2
 }
 
 // oldestLVM has reports in JSON.
@@ -355,11 +352,22 @@ func hookSSH(j *judge, n Node, f *facts.Facts) {
 	case f.Hook != nil && strings.Contains(f.Hook.Error, "Host key verification"):
 		j.fail(n.Name, fix(n.Name, "ssh-keyscan %s >> /root/.ssh/known_hosts", j.FrontEnd.Name), "the hook does not know the front-ends of %s: %s; compare the key with that of the front-end before you trust it", f.Hook.Host, f.Hook.Error)
 	case f.Hook != nil && f.Hook.Error != "":
-		key := `ssh root@%s ssh-keygen -y -f /etc/one-clvm/hook.key | sed 's|^|command="/usr/libexec/one-clvm/one-migrate-hook receive",restrict |' >> ~oneadmin/.ssh/authorized_keys`
-		j.fail(n.Name, fix("", key, n.Name), "the hook does not reach the front-ends of %s: %s. The command lets its key in", f.Hook.Host, f.Hook.Error)
+		j.fail(n.Name, authorizeHookKey(f.Hook.Key), "the hook cannot reach the front-ends in %s: %s. Each front-end must authorize the node's hook key (docs/hook.md)", f.Hook.Host, f.Hook.Error)
 	case f.Hook == nil && (f.Pacemaker != nil || f.RGManager != nil):
 		j.warn(n.Name, fix(n.Name, "echo FRONTENDS=%s >> %s", j.FrontEnd.Name, cxmrc.HookPath), "%s names no front-end: nobody tells OpenNebula where the cluster has started VMs; see docs/hook.md for the rest of it", cxmrc.HookPath)
 	}
+}
+
+// publicKey matches the type and the data of an SSH public key.
+var publicKey = lazyregexp.New(`^[a-z0-9@.-]+ [A-Za-z0-9+/]+=*$`)
+
+// authorizeHookKey returns the fix that lets a node's hook key send reports to the front-end. It returns nil if the node
+// reported no valid key. The key is validated because root runs the command.
+func authorizeHookKey(key string) *Fix {
+	if !publicKey.MatchString(key) {
+		return nil
+	}
+	return fix("", `echo 'command="/usr/libexec/one-clvm/one-migrate-hook receive",restrict %s' >> ~oneadmin/.ssh/authorized_keys`, key)
 }
 
 // older compares versions such as 2.03.16. What is no number ends a version.

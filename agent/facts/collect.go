@@ -350,8 +350,20 @@ func (w *collecting) hook(ctx context.Context) error {
 	if _, err := w.Runner.Run(ctx, run.Cmd{Path: hookProgram, Args: []string{"ping"}}); err != nil {
 		r.Error = err.Error()
 	}
+	if r.Error != "" && err == nil {
+		if r.Key, err = w.readPublicKey(ctx, cfg.String("SSH_KEY")); err != nil {
+			r.Error += "; " + err.Error()
+		}
+	}
 	w.set(func(f *Facts) { f.Hook = r })
 	return nil
+}
+
+// readPublicKey returns the type and the data of the public key that belongs to a private key file.
+func (w *collecting) readPublicKey(ctx context.Context, file string) (string, error) {
+	result, err := w.Runner.Run(ctx, run.Cmd{Path: "ssh-keygen", Args: []string{"-y", "-P", "", "-f", file}, Reads: true})
+	words := strings.Fields(string(result.Stdout))
+	return strings.Join(words[:min(2, len(words))], " "), err
 }
 
 func (w *collecting) reach(ctx context.Context) error {

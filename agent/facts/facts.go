@@ -144,4 +144,5 @@ type Link struct {
 type Reach struct {
 	Host  string `json:"host"`
 	Error string `json:"error,omitempty"`
+	Key   string `json:"key,omitempty"` // the hook's public key, without a comment; only with an Error
 }

@@ -119,6 +119,12 @@ func TestCollect(t *testing.T) {
 	assert.Empty(t, f.Unknown)
 }
 
+func TestFailingHookReportsItsPublicKey(t *testing.T) {
+	f := collect(t, node(t, nodeFiles, nil), programs{"ssh-keygen": "ssh-ed25519 AAAAC3Nza root@node1\n"})
+	assert.NotEmpty(t, f.Hook.Error)
+	assert.Equal(t, "ssh-ed25519 AAAAC3Nza", f.Hook.Key)
+}
+
 // What packages have installed is as good as what an administrator has, and a hook that is
 // installed is not yet one that is set up.
 func TestPackagedFiles(t *testing.T) {

@@ -102,12 +102,7 @@ func (c clinic) apply(f doctor.Fix) {
 		c.oned.Remove(fakeoned.Hooks, hookID)
 		return
 	}
-	command := f.Command
-	if strings.HasPrefix(command, "tar ") { // the nodes have the programs, of which this machine has one
-		command = command[strings.LastIndex(command, " && ")+len(" && "):]
-	}
-	command = strings.ReplaceAll(command, cluster.Program, c.program)
-	command = strings.ReplaceAll(command, "ssh root@", "ssh -F "+c.SSHConfig()+" root@")
+	command := strings.ReplaceAll(f.Command, cluster.Program, c.program)
 	_, err := run.Exec{}.Run(c.Context(), run.Cmd{Path: "sh", Args: []string{"-c", command}})
 	require.NoError(c, err)
 }
