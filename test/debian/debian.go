@@ -19,6 +19,7 @@ import (
 // System is a choice of packages.
 type System struct {
 	Name     string
+	Release  Release  // "" is the release of this machine
 	Packages []string // besides those of the variant
 	Variant  string   // mmdebstrap's; "" is those of priority "important" and above
 	Options  []string // more of mmdebstrap's
@@ -35,7 +36,7 @@ var (
 // time, and after the sources or the packages have changed, mmdebstrap makes it, which
 // takes a minute and the network.
 func Archive(ctx context.Context, cache string, system System) (string, error) {
-	sources, err := aptSources(ctx)
+	sources, err := releaseSources(ctx, system.Release)
 	if err != nil {
 		return "", err
 	}
@@ -62,7 +63,7 @@ func Archive(ctx context.Context, cache string, system System) (string, error) {
 // Tree makes the system in work/root: a tree of files that belong to their owners. Other
 // files in the directory are its own.
 func Tree(ctx context.Context, work string, system System) (string, error) {
-	sources, err := aptSources(ctx)
+	sources, err := releaseSources(ctx, system.Release)
 	if err != nil {
 		return "", err
 	}

@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"one-clvm/internal/run"
+	"one-clvm/test/debian"
+	"one-clvm/test/lab/profile"
 )
 
 // TestCpioIsReadByTheRealOne: bsdtar reads the archives that the kernel reads.
@@ -169,4 +171,36 @@ func TestWhatNobodyUsesIsPruned(t *testing.T) {
 	assert.NoDirExists(t, old)
 	assert.DirExists(t, recent)
 	assert.DirExists(t, system)
+}
+
+func TestSelectedRelease(t *testing.T) {
+	for value, want := range map[string]debian.Release{"": debian.Trixie, "13": debian.Trixie, "12": debian.Bookworm} {
+		t.Setenv(ReleaseVariable, value)
+		release, err := SelectedRelease()
+		require.NoError(t, err)
+		assert.Equal(t, want, release)
+	}
+	t.Setenv(ReleaseVariable, "11")
+	_, err := SelectedRelease()
+	assert.ErrorContains(t, err, "must be 12 or 13")
+}
+
+func TestBareProfilesShareOneSystem(t *testing.T) {
+	withOpenNebula := profile.Debian
+	withOpenNebula.OpenNebula = true
+	assert.Equal(t, system(profile.Debian, debian.Trixie), system(withOpenNebula, debian.Trixie))
+}
+
+func TestFindPayload(t *testing.T) {
+	const payload = "\x28\xb5\x2f\xfdkernel"
+	bzImage := append(make([]byte, 1024+16), payload+"size"...)
+	bzImage[setupSectorsAt], bzImage[payloadOffsetAt], bzImage[payloadLengthAt] = 1, 16, byte(len(payload)+4)
+	found, program, err := findPayload(bzImage)
+	require.NoError(t, err)
+	assert.Equal(t, payload, string(found))
+	assert.Equal(t, "zstd", program)
+	for length := range len(bzImage) - 4 {
+		_, _, err := findPayload(bzImage[:length])
+		require.ErrorContains(t, err, "not a bzImage", "truncated to %d bytes", length)
+	}
 }

@@ -4,16 +4,17 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"one-clvm/internal/run"
+	"one-clvm/test/debian"
 )
 
 // bootModules are what the initramfs needs to find and mount the root.
@@ -33,39 +34,22 @@ var nodeModules = []string{
 // kernelTree is an unpacked kernel package.
 type kernelTree struct{ directory, version string }
 
-// unpackKernel fetches the package and unpacks it.
-func unpackKernel(ctx context.Context, work string) (kernelTree, error) {
-	name, err := realKernel(ctx)
+// unpackKernel downloads the kernel package of release and unpacks it below work.
+func unpackKernel(ctx context.Context, work string, release debian.Release) (kernelTree, error) {
+	file, err := debian.DownloadKernel(ctx, work, release, kernelPackage)
 	if err != nil {
 		return kernelTree{}, err
 	}
-	if err := call(ctx, work, "apt-get", "-o", "APT::Sandbox::User=root", "download", name); err != nil {
+	name, _, _ := strings.Cut(filepath.Base(file), "_")
+	k := kernelTree{directory: filepath.Join(work, "kernel"), version: strings.TrimPrefix(name, "linux-image-")}
+	if err := call(ctx, work, "dpkg-deb", "-x", file, k.directory); err != nil {
 		return kernelTree{}, err
 	}
-	debs, err := filepath.Glob(filepath.Join(work, name+"_*.deb"))
-	if err != nil || len(debs) != 1 {
-		return kernelTree{}, fmt.Errorf("apt-get download %s left %v", name, debs)
-	}
-	k := kernelTree{directory: filepath.Join(work, "kernel"), version: strings.TrimPrefix(name, "linux-image-")}
-	if err := call(ctx, work, "dpkg-deb", "-x", debs[0], k.directory); err != nil {
+	// The modules are below /lib in Debian 12 and below /usr/lib in Debian 13. depmod reads /lib.
+	if err := os.Symlink("usr/lib", filepath.Join(k.directory, "lib")); err != nil && !errors.Is(err, os.ErrExist) {
 		return kernelTree{}, err
 	}
 	return k, call(ctx, work, "depmod", "-b", k.directory, k.version)
-}
-
-var dependsLine = regexp.MustCompile(`(?m)^\s*Depends: (linux-image-\S+)$`)
-
-// realKernel is the package with the files that kernelPackage stands for.
-func realKernel(ctx context.Context) (string, error) {
-	result, err := run.Exec{}.Run(ctx, run.Cmd{Path: "apt-cache", Args: []string{"depends", kernelPackage}})
-	if err != nil {
-		return "", err
-	}
-	match := dependsLine.FindSubmatch(result.Stdout)
-	if match == nil {
-		return "", fmt.Errorf("apt-cache depends %s names no kernel; run apt-get update", kernelPackage)
-	}
-	return string(match[1]), nil
 }
 
 func (k kernelTree) modules() string { return filepath.Join(k.directory, "lib/modules", k.version) }
@@ -113,7 +97,21 @@ func (k kernelTree) closure(names []string) ([]string, error) {
 }
 
 func moduleName(file string) string {
-	return strings.ReplaceAll(strings.TrimSuffix(filepath.Base(file), ".ko"), "-", "_")
+	name, _, _ := strings.Cut(filepath.Base(file), ".ko")
+	return strings.ReplaceAll(name, "-", "_")
+}
+
+// copyModule copies a module file of the kernel into directory, uncompressed, and returns the name of the copy.
+// Decompression is slow on an emulated CPU.
+func (k kernelTree) copyModule(ctx context.Context, file, directory string) (string, error) {
+	name := filepath.Base(file)
+	if err := copyFile(filepath.Join(k.modules(), file), filepath.Join(directory, name), 0o644); err != nil {
+		return "", err
+	}
+	if plain, compressed := strings.CutSuffix(name, ".xz"); compressed {
+		return plain, call(ctx, directory, "xz", "-d", name)
+	}
+	return name, nil
 }
 
 // installModules puts the modules that a node may load into the tree.
@@ -123,7 +121,12 @@ func (k kernelTree) installModules(ctx context.Context, tree string, names []str
 		return err
 	}
 	target := filepath.Join(tree, "usr/lib/modules", k.version)
-	for _, file := range append(files, "modules.builtin", "modules.builtin.modinfo", "modules.order") {
+	for _, file := range files {
+		if _, err := k.copyModule(ctx, file, filepath.Join(target, filepath.Dir(file))); err != nil {
+			return err
+		}
+	}
+	for _, file := range []string{"modules.builtin", "modules.builtin.modinfo", "modules.order"} {
 		if err := copyFile(filepath.Join(k.modules(), file), filepath.Join(target, file), 0o644); err != nil {
 			return err
 		}
@@ -133,45 +136,64 @@ func (k kernelTree) installModules(ctx context.Context, tree string, names []str
 
 // copyBootModules puts the modules of the initramfs into one directory, with the order in
 // which they are loaded.
-func (k kernelTree) copyBootModules(target string) error {
+func (k kernelTree) copyBootModules(ctx context.Context, target string) error {
 	files, err := k.closure(bootModules)
 	if err != nil {
 		return err
 	}
 	order := ""
 	for _, file := range files {
-		if err := copyFile(filepath.Join(k.modules(), file), filepath.Join(target, filepath.Base(file)), 0o644); err != nil {
+		name, err := k.copyModule(ctx, file, target)
+		if err != nil {
 			return err
 		}
-		order += filepath.Base(file) + "\n"
+		order += name + "\n"
 	}
 	return os.WriteFile(filepath.Join(target, "order"), []byte(order), 0o644)
 }
 
-var xzMagic = []byte("\xfd7zXZ\x00")
+// Offsets in the header of a bzImage; see Documentation/arch/x86/boot.rst of Linux.
+const (
+	setupSectorsAt  = 0x1f1
+	payloadOffsetAt = 0x248
+	payloadLengthAt = 0x24c
+)
 
-// decompress takes the kernel proper out of the file that a boot loader would start: to
-// decompress it on the emulated machine costs seconds.
+// findPayload returns the compressed kernel in a bzImage, and the program that decompresses it.
+func findPayload(bzImage []byte) (payload []byte, program string, err error) {
+	if len(bzImage) < payloadLengthAt+4 {
+		return nil, "", errors.New("the kernel is not a bzImage: its header is truncated")
+	}
+	start := (int(bzImage[setupSectorsAt])+1)*512 + int(binary.LittleEndian.Uint32(bzImage[payloadOffsetAt:]))
+	end := start + int(binary.LittleEndian.Uint32(bzImage[payloadLengthAt:])) - 4 // the uncompressed size follows
+	if end < start || end > len(bzImage) {
+		return nil, "", errors.New("the kernel is not a bzImage: its payload is outside the file")
+	}
+	payload = bzImage[start:end]
+	for program, magic := range map[string]string{"xz": "\xfd7zXZ\x00", "zstd": "\x28\xb5\x2f\xfd"} {
+		if bytes.HasPrefix(payload, []byte(magic)) {
+			return payload, program, nil
+		}
+	}
+	return nil, "", errors.New("the kernel is compressed with neither xz nor zstd")
+}
+
+// decompress writes the uncompressed kernel to target. Decompression takes seconds on an emulated CPU.
 func (k kernelTree) decompress(ctx context.Context, target string) error {
 	data, err := os.ReadFile(filepath.Join(k.directory, "boot/vmlinuz-"+k.version))
 	if err != nil {
 		return err
 	}
-	at := bytes.Index(data, xzMagic)
-	if at < 0 {
-		return errors.New("the kernel is not compressed with xz")
+	payload, program, err := findPayload(data)
+	if err != nil {
+		return err
 	}
 	out, err := os.Create(target)
 	if err != nil {
 		return err
 	}
-	_, err = run.Exec{}.Run(ctx, run.Cmd{Path: "xz", Args: []string{"-dc", "--single-stream"}, Stdin: bytes.NewReader(data[at:]), Stdout: out})
-	if err != nil {
-		// What follows the stream is no error, but xz stops reading there.
-		var failed *run.Error
-		if !errors.As(err, &failed) || failed.Status != 0 {
-			return errors.Join(err, out.Close())
-		}
+	if _, err := (run.Exec{}).Run(ctx, run.Cmd{Path: program, Args: []string{"-dc"}, Stdin: bytes.NewReader(payload), Stdout: out}); err != nil {
+		return errors.Join(err, out.Close())
 	}
 	magic := make([]byte, 4)
 	_, err = out.ReadAt(magic, 0)

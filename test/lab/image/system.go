@@ -22,7 +22,7 @@ const (
 	rootName      = "root.ext4"
 	kernelName    = "vmlinux"
 	modulesName   = "modules" // directory of what the initramfs loads, with a list "order"
-	systemVersion = "1"       // raised when the code below makes something else of the same lists
+	systemVersion = "2"       // raised when the code below makes something else of the same lists
 )
 
 // packages of a node, beyond the essential ones.
@@ -52,9 +52,13 @@ const emulatorLink = `--customize-hook=ln -s qemu-system-x86_64 "$1/usr/bin/qemu
 // expects to be there. The front-end has the same system, and OpenNebula's package for it brings qemu-img.
 var clusterStack = []string{
 	"systemd-sysv", "dbus", "ifupdown", "libvirt-daemon-system", "libvirt-clients", "qemu-system-x86",
-	"pacemaker", "pacemaker-cli-utils", "pcs", "fence-agents", "ipmitool", "resource-agents",
+	"pacemaker", "pacemaker-cli-utils", "pcs", "ipmitool", "resource-agents",
 	"qemu-utils", "ansible-core", "python3-apt", "nfs-common", "nfs-kernel-server",
 }
+
+// fenceAgents is the package that a bare node has for fencing. The lab brings its own agent, so the library of the
+// agents is enough where it has its own package.
+var fenceAgents = map[debian.Release]string{debian.Bookworm: "fence-agents", debian.Trixie: "fence-agents-common"}
 
 // notStarted are services of these packages that Debian starts, and that not every installation wants.
 const notStarted = `--customize-hook=chroot "$1" systemctl disable --quiet sanlock wdmd nfs-server rpcbind.service rpcbind.socket`
@@ -70,13 +74,17 @@ const kernelPackage = "linux-image-amd64"
 var unneeded = []string{"/usr/share/man/*", "/usr/share/doc/*", "/usr/share/locale/*", "/usr/share/info/*", "/usr/share/i18n/*"}
 
 func makeSystem(ctx context.Context, p profile.Profile, progress io.Writer) (string, error) {
-	wanted := system(p)
+	release, err := SelectedRelease()
+	if err != nil {
+		return "", err
+	}
+	wanted := system(p, release)
 	name := systemPrefix + hash(systemVersion, kernelPackage, accounts(), fmt.Sprint(wanted, bootModules, modules(p)))
 	return Cached(ctx, name, progress, func(directory string) error {
 		if os.Geteuid() != 0 {
 			return errors.New("making it needs root (afterwards it is in the cache)")
 		}
-		fmt.Fprintln(progress, "making the nodes' system from Debian packages (about a minute, once)")
+		fmt.Fprintf(progress, "creating the nodes' system from Debian %s (about a minute, once)\n", release)
 		work := filepath.Join(directory, "work")
 		if err := os.Mkdir(work, 0o755); err != nil {
 			return err
@@ -104,14 +112,14 @@ func fillSystem(ctx context.Context, wanted debian.System, modules []string, dir
 	if err := addAccounts(tree); err != nil {
 		return err
 	}
-	kernel, err := unpackKernel(ctx, work)
+	kernel, err := unpackKernel(ctx, work, wanted.Release)
 	if err != nil {
 		return err
 	}
 	if err := kernel.installModules(ctx, tree, modules); err != nil {
 		return err
 	}
-	if err := kernel.copyBootModules(filepath.Join(directory, modulesName)); err != nil {
+	if err := kernel.copyBootModules(ctx, filepath.Join(directory, modulesName)); err != nil {
 		return err
 	}
 	if err := kernel.decompress(ctx, filepath.Join(directory, kernelName)); err != nil {
@@ -121,23 +129,23 @@ func fillSystem(ctx context.Context, wanted debian.System, modules []string, dir
 }
 
 // system is what mmdebstrap makes.
-func system(p profile.Profile) debian.System {
+func system(p profile.Profile, release debian.Release) debian.System {
 	options := []string{"--aptopt=APT::Install-Recommends \"false\"", "--aptopt=Acquire::Languages \"none\"", "--dpkgopt=force-unsafe-io"}
 	for _, path := range unneeded {
 		options = append(options, "--dpkgopt=path-exclude="+path)
 	}
 	wanted := packages
 	switch {
+	case p.Bare: // with or without OpenNebula, so that both share one image
+		wanted = slices.Concat(packages, clusterStack, []string{fenceAgents[release]}, openNebula)
+		options = append(options, notStarted, emulatorLink)
 	case p.OpenNebula:
 		wanted = slices.Concat(packages, hypervisor, openNebula)
 		options = append(options, emulatorLink)
 	case p.Pacemaker:
 		wanted = slices.Concat(packages, hypervisor)
-	case p.Bare:
-		wanted = slices.Concat(packages, clusterStack)
-		options = append(options, notStarted)
 	}
-	return debian.System{Name: "lab", Variant: "minbase", Packages: wanted, Options: options}
+	return debian.System{Name: "lab", Release: release, Variant: "minbase", Packages: wanted, Options: options}
 }
 
 // accounts are the lines that make the user oneadmin, with the numbers of OpenNebula's
@@ -168,10 +176,10 @@ func makeFileSystem(ctx context.Context, tree, target string) error {
 	if err := os.WriteFile(target, nil, 0o644); err != nil {
 		return err
 	}
-	if err := os.Truncate(target, 2<<30); err != nil { // sparse
+	if err := os.Truncate(target, 4<<30); err != nil { // sparse
 		return err
 	}
-	return call(ctx, "", "mkfs.ext4", "-q", "-F", "-O", "^has_journal,^metadata_csum,^64bit", "-m", "0", "-N", "80000", "-d", tree, target)
+	return call(ctx, "", "mkfs.ext4", "-q", "-F", "-O", "^has_journal,^metadata_csum,^64bit", "-m", "0", "-N", "120000", "-d", tree, target)
 }
 
 // call runs a program in a directory; its last words are in the error.
