@@ -131,7 +131,7 @@ func startDLM(ctx context.Context, p profile.Profile) error {
 	}); err != nil {
 		return err
 	}
-	return call(ctx, "lvmlockd", "--adopt", "1", "-g", profile.LockDLM)
+	return startLVMLockd(ctx, profile.LockDLM)
 }
 
 // startSanlock starts the daemons of leases on disk: the watchdog's, sanlock, lvmlockd.
@@ -147,7 +147,22 @@ func startSanlock(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	return call(ctx, "lvmlockd", "--adopt", "1", "-g", profile.LockSanlock)
+	return startLVMLockd(ctx, profile.LockSanlock)
+}
+
+// startLVMLockd starts lvmlockd as on an installed node. After Debian 12, a systemd unit replaces the adopt file with a
+// directory there (see lvm2.RecoverLocks). These nodes have no systemd, so this function creates the directory.
+func startLVMLockd(ctx context.Context, manager string) error {
+	release, err := os.ReadFile("/etc/debian_version")
+	if err != nil {
+		return err
+	}
+	if !strings.HasPrefix(string(release), "12.") {
+		if err := os.MkdirAll("/run/lvm/lvmlockd.adopt", 0o700); err != nil {
+			return err
+		}
+	}
+	return call(ctx, "lvmlockd", "--adopt", "1", "-g", manager)
 }
 
 // call runs a program that does its work, or goes into the background, and ends.
