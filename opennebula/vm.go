@@ -52,7 +52,12 @@ type History struct {
 	VMMAD       string
 	TMMAD       string    // TM of the system datastore
 	Since       time.Time // since when oned has it there, or running there (STIME, RSTIME: seconds); zero where the document does not tell
+	Action      int       // number of the last action on this record, 0 if there was none
 }
+
+// IsPowerOffMigration reports whether the record was created by "onevm migrate" with --poff or --poff-hard
+// (POFF_MIGRATE_ACTION and POFF_HARD_MIGRATE_ACTION, since OpenNebula 5.8).
+func (h *History) IsPowerOffMigration() bool { return h.Action == 48 || h.Action == 49 }
 
 // Snapshot of a disk.
 type Snapshot struct {
@@ -136,6 +141,7 @@ func (vm *VM) readHistory(root *etree.Element) error {
 			VMMAD:       f.text("VM_MAD", "VMMMAD"),
 			TMMAD:       f.text("TM_MAD", "TMMAD"),
 			Since:       later(f.time("STIME"), f.time("RSTIME")),
+			Action:      f.number(0, "ACTION"),
 		})
 		if f.err != nil {
 			return f.err

@@ -28,12 +28,25 @@ func (d *Driver) planMigrate(ctx context.Context, call opennebula.Call) ([]steps
 		return nil, err
 	}
 	call = call.Orient(vm, d.Version)
+	if call.From == call.To {
+		return nil, refuseLiveStorageMigration(call)
+	}
 	cfg, err := d.DatastoreConfig(ctx, call.Home.Datastore)
 	if err != nil {
 		return nil, err
 	}
 	others, err := d.otherDrivers(call, vm, document)
 	return append(d.window(call, cfg), others...), err
+}
+
+// refuseLiveStorageMigration returns the error for PREMIGRATE of a live migration to another system datastore on the
+// same host. oned permits such a migration for adopted fs_lvm_ssh datastores. The result is nil for the FAILMIGRATE that
+// follows, because nothing has changed.
+func refuseLiveStorageMigration(call opennebula.Call) error {
+	if call.Verb != "premigrate" {
+		return nil
+	}
+	return fmt.Errorf("cannot change the system datastore live; migrate without --live: %w", ErrNotYet)
 }
 
 // window are the steps on the two ends. After the migration both are tried even if the

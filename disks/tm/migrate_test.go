@@ -148,3 +148,13 @@ func TestDisksOfOtherDrivers(t *testing.T) {
 	require.NoError(t, b.call("premigrate node1 node2 /var/lib/one/datastores/101/0 0 101 ceph"), "called by ceph: not back again")
 	assert.Len(t, b.nodes.asked, 2)
 }
+
+// oned permits a live migration between the system datastores of fs_lvm_ssh, also after they have been adopted.
+func TestLiveStorageMigrationIsRefused(t *testing.T) {
+	for verb, want := range map[string]error{"premigrate": ErrNotYet, "failmigrate": nil} {
+		b := twoDatastores(t)
+		b.Stdin = bytes.NewReader(b.document())
+		require.ErrorIs(t, b.call(verb+" node1 node1 "+otherHome+" 0 102"), want)
+		assert.Empty(t, b.nodes.asked, verb)
+	}
+}

@@ -40,7 +40,15 @@ func (r *relocation) String() string {
 		r.call.Disk, r.call.VM, r.from.cfg.String("VG_NAME"), r.from.host, r.cfg.String("VG_NAME"), r.call.Dest.Host)
 }
 
+// carryOut moves the disk. An error includes the commands that take the VM out of its failure state.
 func (r *relocation) carryOut(ctx context.Context) error {
+	if err := r.moveDisk(ctx); err != nil {
+		return r.addAdvice(ctx, err)
+	}
+	return nil
+}
+
+func (r *relocation) moveDisk(ctx context.Context) error {
 	disk, err := r.find(ctx, r.from.host, r.from.cfg)
 	if errors.Is(err, lvm.ErrNotFound) {
 		if _, there := r.find(ctx, r.call.Dest.Host, r.cfg); there != nil {
@@ -90,11 +98,17 @@ func (r *relocation) find(ctx context.Context, host string, cfg *cxmrc.Config) (
 		lent := v.Tags.Get(lvm.TagImage)
 		switch {
 		case v.Tags.Has(ours...) && lent != "" && !v.IsSnapshot():
-			return v, fmt.Errorf("disk %s is image %s itself, which cannot move to another volume group: detach it first", v.Tags.Get(lvm.TagDisk), lent)
+			return v, &refusal{
+				cause:  fmt.Errorf("persistent image %s cannot leave %s", lent, group),
+				remedy: "detach disk " + v.Tags.Get(lvm.TagDisk),
+			}
 		case !v.Tags.Has(ours...) || lent != "" || v.Tags.Has(lvm.TagQuarantine) || v.Tags.Has(lvm.TagBuilding):
 		case agent.IsTemporary(v): // what reads or removes the disk removes it
 		case v.IsSnapshot(): // also of a disk that is still to come: its VM would be in both groups
-			return v, fmt.Errorf("disk %s has snapshots, which cannot move to another volume group: delete them first: %w", v.Tags.Get(lvm.TagDisk), lvm.ErrSnapshots)
+			return v, &refusal{
+				cause:  fmt.Errorf("disk %s cannot leave %s: %w", v.Tags.Get(lvm.TagDisk), group, lvm.ErrSnapshots),
+				remedy: "delete the snapshots of disk " + v.Tags.Get(lvm.TagDisk),
+			}
 		default:
 			r.size += v.Size
 			if v.Tags.Has(lvm.KeyTag(lvm.TagDisk, r.call.Disk)) {
@@ -131,7 +145,10 @@ func (r *relocation) roomForAll(ctx context.Context) error {
 		}
 	}
 	if r.size > free {
-		return fmt.Errorf("volume group %s has room for %s, and the disks of VM %d take %s: %w; nothing was moved", group, humanize.IBytes(uint64(free)), r.call.VM, humanize.IBytes(uint64(r.size)), lvm.ErrNoSpace)
+		return &refusal{
+			cause:  fmt.Errorf("%w: the disks need %s and %s has %s", lvm.ErrNoSpace, humanize.IBytes(uint64(r.size)), group, humanize.IBytes(uint64(free))),
+			remedy: "free up space in " + group,
+		}
 	}
 	return nil
 }

@@ -105,11 +105,11 @@ func TestWhatDoesNotMoveToAnotherVolumeGroup(t *testing.T) {
 	b := twoDatastores(t)
 	b.nodes.volumes["vg-one"] = append(b.nodes.volumes["vg-one"], lvm.Volume{Name: "lv-one-0-0_s0", Origin: "lv-one-0-0", Tags: lvm.DiskTags(0, 0, 101).With("snapshot=0")})
 	require.ErrorIs(t, b.call(across), lvm.ErrSnapshots)
-	assert.Len(t, b.nodes.asked, 1)
+	assert.Equal(t, []string{"node1 volumes disk 0", "node2 volumes disk 0"}, b.nodes.asked)
 	b = twoDatastores(t)
 	b.nodes.volumes["vg-one"] = append(b.nodes.volumes["vg-one"], lvm.Volume{Name: "lv-oneimg-7", Tags: lvm.DiskTags(0, 1, 101).With("image=7")})
-	require.ErrorContains(t, b.call(across), "disk 1 is image 7 itself")
-	assert.Len(t, b.nodes.asked, 1)
+	require.ErrorContains(t, b.call(across), "persistent image 7 cannot leave vg-one")
+	assert.Equal(t, []string{"node1 volumes disk 0", "node2 volumes disk 0"}, b.nodes.asked)
 }
 
 func TestMoveWithinAVolumeGroup(t *testing.T) {
