@@ -38,6 +38,9 @@ func (d *Driver) planSnapshot(ctx context.Context, call opennebula.Call) ([]step
 		if err := d.refusePhantoms(ctx, call, vm); err != nil {
 			return nil, err
 		}
+		if err := d.refuseUndeletable(call, vm); err != nil {
+			return nil, err
+		}
 		step.Request = d.requestAt(at, agent.OpSnapshot, call)
 		step.Request.Space, step.Request.Parent = at.cfg.Int("SNAPSHOT_SPACE"), parentOf(vm, call)
 		step.What = fmt.Sprintf("take snapshot %d of disk %d of VM %d", number, call.Disk, call.VM)
@@ -63,6 +66,17 @@ func (d *Driver) refusePhantoms(ctx context.Context, call opennebula.Call, vm *o
 	}
 	return fmt.Errorf("disk %d of VM %d is image %d, a file, which keeps no snapshots when the VM ends, though oned would go on listing them: %w; save a copy of the disk (onevm disk-saveas), or have the image on the SAN. Since OpenNebula 7.0 tm-clvm setup frontend allows snapshots that end with the VM, for disks that are attached, and VMs that are made, after it",
 		call.Disk, call.VM, disk.ImageID, ErrNotYet)
+}
+
+// refuseUndeletable refuses a snapshot of an adopted disk if oned would never delete that snapshot. Before 6.6.3, oned
+// deletes the active snapshot only with ALLOW_ORPHANS=YES, which the stock LVM drivers do not set. The snapshot would
+// prevent live migration and release for the life of the VM.
+func (d *Driver) refuseUndeletable(call opennebula.Call, vm *opennebula.VM) error {
+	disk, err := vm.Disk(call.Disk)
+	if err != nil || d.Version.AtLeast(6, 6, 3) || !slices.Contains(opennebula.StockLVM, disk.TMMAD) || strings.EqualFold(disk.Attrs["ALLOW_ORPHANS"], "YES") {
+		return err
+	}
+	return fmt.Errorf(`OpenNebula before 6.6.3 could never delete a snapshot of this %s disk; use "onevm disk-saveas" instead: %w`, disk.TMMAD, ErrNotYet)
 }
 
 // parentOf is the snapshot that oned says the new one descends from; nil for none. It is

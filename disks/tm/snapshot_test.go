@@ -80,3 +80,16 @@ func TestSaveOfASnapshot(t *testing.T) {
 	require.NoError(t, b.call("cpds node1:"+home+"/disk.0 IMAGE 0 100"), "up to 4.12")
 	assert.Nil(t, b.nodes.reqs[2].Snapshot)
 }
+
+func TestSnapshotThatOnedCouldNotDeleteIsRefused(t *testing.T) {
+	for _, c := range []struct {
+		patch   int
+		orphans string
+		want    error
+	}{{2, "NO", ErrNotYet}, {2, "YES", nil}, {3, "NO", nil}} {
+		b := newBench(t)
+		b.Version = opennebula.Version{Major: 6, Minor: 6, Patch: c.patch}
+		b.oned.vm.Disks[0].TMMAD, b.oned.vm.Disks[0].Attrs["ALLOW_ORPHANS"] = "fs_lvm_ssh", c.orphans
+		assert.ErrorIs(t, b.call("snap_create node1:"+home+"/disk.0 0 0 100"), c.want, c)
+	}
+}
