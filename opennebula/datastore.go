@@ -21,7 +21,10 @@ const (
 
 // StockLVM are OpenNebula's own transfer managers whose disks are named like the suite's. Each of their
 // system datastores has a volume group of its own, vg-one-ID.
-var StockLVM = []string{"fs_lvm", "fs_lvm_ssh"}
+var StockLVM = []string{"fs_lvm", StockLVMSSH}
+
+// StockLVMSSH is the member of StockLVM that keeps VM directories on local disks and copies them between machines.
+const StockLVMSSH = "fs_lvm_ssh"
 
 // CXM is the transfer manager of the cxm drivers for OpenNebula 3.6 and 3.8. Its disks are named like the
 // suite's, too, and in the volume group of cxmrc.

@@ -13,6 +13,7 @@ import (
 	"one-clvm/admin/audit"
 	"one-clvm/agent"
 	"one-clvm/agent/facts"
+	"one-clvm/disks/steps"
 	"one-clvm/internal/mounts"
 	"one-clvm/lvm"
 	"one-clvm/opennebula"
@@ -40,7 +41,11 @@ type Disk struct {
 	Why     string  `json:"why,omitempty"`
 	Rests   bool    `json:"rests"` // the VM is stopped or undeployed
 
+	// ReleaseObstacle is the reason why the stock driver could not operate an adopted disk; empty if there is none.
+	ReleaseObstacle string `json:"-"`
+
 	Node   string `json:"-"` // to be asked
+	active bool   // on any node
 	here   bool   // the VM is there
 	native bool   // an adopted one, which oned has with the suite's own TM
 	home   string
@@ -94,20 +99,22 @@ func decide(s *audit.State, nodes map[string]*facts.Facts, volumes []audit.Seen,
 		d.Node = host.Names[0]
 	}
 	d.here = !d.Rests && host != nil && host.Names[0] == d.Node
+	d.active = len(v.Holders) > 0
 	if v.Tags.Has(lvm.DiskTags(d.VM, d.Disk, d.DS)...) {
 		d.Verdict, d.native = Adopted, driver(vm, d.Disk) == onedconf.StorageDriver
+		d.ReleaseObstacle = findReleaseObstacle(vm, d)
 		return d
 	}
 	if v.Tags.Has(lvm.TagOurs) {
 		d.Why = fmt.Sprintf("its tags (%q) are not those of disk %d of VM %d: tm-clvm audit says what it is", v.Tags, d.Disk, d.VM)
 		return d
 	}
-	for _, look := range []func(*audit.State, audit.Seen, opennebula.VM, *Disk) string{record, place, link, memory} {
+	for _, look := range []func(*audit.State, audit.Seen, opennebula.VM, *Disk) string{record, place, link, memory, checkRestingDirectory} {
 		if d.Why = look(s, v, vm, &d); d.Why != "" {
 			return d
 		}
 	}
-	if d.Why = cmp.Or(home(s, nodes, vm, d), kin(s, volumes, v, vm)); d.Why == "" {
+	if d.Why = cmp.Or(kin(s, volumes, v, vm), checkRaw(vm, d.Disk), checkSharedDatastore(s, nodes, vm, d)); d.Why == "" {
 		d.Verdict = Adopt
 	}
 	return d
@@ -124,8 +131,8 @@ func driver(vm opennebula.VM, id int) string {
 
 // record: oned must have the disk, of a driver whose disks are such volumes.
 func record(_ *audit.State, v audit.Seen, vm opennebula.VM, d *Disk) string {
-	if !audit.Settled(vm) {
-		return fmt.Sprintf("VM %d is %s: a verb is at its disks, or has failed; wait for its end, or recover the VM", vm.ID, audit.StateOf(vm))
+	if why := checkSettled(vm); why != "" {
+		return why
 	}
 	disk, err := vm.Disk(d.Disk)
 	if err != nil {
@@ -183,18 +190,63 @@ func memory(s *audit.State, _ audit.Seen, vm opennebula.VM, d *Disk) string {
 	return fmt.Sprintf("VM %d is stopped, and no node has its memory (%s/%s): resume it first", vm.ID, d.home, agent.CheckpointName)
 }
 
-// home: fs_lvm_ssh has it on the VM's node, and takes it along. The suite does not: it would stay behind.
-func home(s *audit.State, nodes map[string]*facts.Facts, vm opennebula.VM, d Disk) string {
+// checkRestingDirectory refuses an undeployed VM whose directory fs_lvm_ssh has moved to the front-end. The VM would
+// resume without its kernel, UEFI variables and TPM state.
+func checkRestingDirectory(s *audit.State, _ audit.Seen, vm opennebula.VM, d *Disk) string {
+	if !d.Rests || vm.Last().TMMAD != opennebula.StockLVMSSH || slices.ContainsFunc(s.Nodes, func(n *audit.Node) bool { return n.Home(d.DS, vm.ID) != nil }) {
+		return ""
+	}
+	return fmt.Sprintf(`VM %d is %s, and fs_lvm_ssh has moved its directory to the front-end: run "onevm resume %[1]d" first`, vm.ID, audit.StateOf(vm))
+}
+
+// checkSharedDatastore refuses a VM of fs_lvm_ssh while a node has the system datastore on a local disk. fs_lvm_ssh
+// copies the VM directory when the VM moves, and one-clvm does not.
+func checkSharedDatastore(s *audit.State, nodes map[string]*facts.Facts, vm opennebula.VM, d Disk) string {
 	at := s.At(vm.Last().Hostname)
-	if vm.Last().TMMAD != "fs_lvm_ssh" || d.Rests || at == nil || len(s.Nodes)+len(s.Unasked) < 2 {
+	if vm.Last().TMMAD != opennebula.StockLVMSSH || d.Rests || at == nil || len(s.Nodes)+len(s.Unasked) < 2 {
 		return ""
 	}
-	if f := nodes[at.Names[0]]; f != nil && slices.ContainsFunc(f.Homes, func(h facts.Home) bool {
-		return h.Path == s.Bases[d.DS] && mounts.IsShared(h.Type)
-	}) {
+	for _, n := range s.Nodes {
+		var mounted []facts.Home
+		if f := nodes[n.Names[0]]; f != nil {
+			mounted = f.Homes
+		}
+		i := slices.IndexFunc(mounted, func(h facts.Home) bool { return h.Path == s.Bases[d.DS] })
+		// A node without the directory does not use the datastore, unless the VM is on that node.
+		if i < 0 && n == at || i >= 0 && !mounts.IsShared(mounted[i].Type) {
+			return fmt.Sprintf("%s is not a shared file system on %s: move the VM directories first, as docs/migrate-from-fs_lvm.md describes", s.Bases[d.DS], n.Names[0])
+		}
+	}
+	return ""
+}
+
+// checkSettled refuses a VM while a driver action may be changing its disks, or has failed.
+func checkSettled(vm opennebula.VM) string {
+	if audit.Settled(vm) {
 		return ""
 	}
-	return fmt.Sprintf("%s has the home of VM %d on no file system that all nodes share: move it first, as docs/migrate-from-fs_lvm.md says", at.Names[0], vm.ID)
+	return fmt.Sprintf("VM %d is %s: wait until the action has finished, or recover the VM", vm.ID, audit.StateOf(vm))
+}
+
+// checkRaw refuses a disk that the stock drivers open in another format than raw. fs_lvm_ssh copies an image file into
+// the LV without conversion, whereas one-clvm converts the file and treats every LV as a raw disk.
+func checkRaw(vm opennebula.VM, id int) string {
+	disk, err := vm.Disk(id)
+	if err != nil || !slices.Contains(opennebula.StockLVM, driver(vm, id)) {
+		return ""
+	}
+	if format, _ := steps.RecordedFormat(disk.Driver); format == "" {
+		return ""
+	}
+	return fmt.Sprintf("disk %d has DRIVER=%s, and one-clvm treats every LV as a raw disk: replace the disk with a disk from a raw image", id, disk.Driver)
+}
+
+// findReleaseObstacle returns why the stock driver could not operate an adopted disk, or "".
+func findReleaseObstacle(vm opennebula.VM, d Disk) string {
+	if d.Rests && vm.Last().TMMAD == opennebula.StockLVMSSH {
+		return fmt.Sprintf(`VM %d is %s, and fs_lvm_ssh would expect its directory on the front-end: run "onevm resume %[1]d" first`, vm.ID, audit.StateOf(vm))
+	}
+	return cmp.Or(checkSettled(vm), checkRaw(vm, d.Disk))
 }
 
 // kin: thin volumes and their snapshots are not taken over.
@@ -203,7 +255,7 @@ func kin(s *audit.State, volumes []audit.Seen, v audit.Seen, vm opennebula.VM) s
 	for _, other := range volumes {
 		switch {
 		case other.Name == pool:
-			return fmt.Sprintf("it is in the thin pool %s, and the suite has no thin volumes: give the VM thick disks first (undeploy it, copy, LVM_THIN_ENABLE=no)", pool)
+			return fmt.Sprintf(`VM %d has the thin pool %s, and one-clvm does not support thin LVs: save its disks with "onevm disk-saveas", and create a new VM from these images without LVM_THIN_ENABLE`, vm.ID, pool)
 		case other.Origin == v.Name, strings.HasPrefix(other.Name, v.Name+"_"), v.Origin != "":
 			return fmt.Sprintf("it has snapshots (%s) that the suite has not made: delete them by the driver that has", other.Name)
 		}

@@ -1,6 +1,8 @@
 package adoption
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -115,6 +117,8 @@ func TestVerdicts(t *testing.T) {
 			s.Nodes[1].Report.Audit.Homes[0].Files = []string{"checkpoint"}
 			vm(s, func(vm *opennebula.VM) { vm.State = opennebula.StateStopped })
 		}, Adopt, ""},
+		"qcow2 in the LV":    {func(s *audit.State) { vm(s, func(vm *opennebula.VM) { vm.Disks[0].Driver = "qcow2" }) }, Refused, "DRIVER=qcow2"},
+		"raw in the LV":      {func(s *audit.State) { vm(s, func(vm *opennebula.VM) { vm.Disks[0].Driver = "raw" }) }, Adopt, ""},
 		"inactive":           {func(s *audit.State) { s.Nodes[1].Report.Volumes[1].Mode = lvm.Off }, Adopt, ""},
 		"active and stopped": {func(s *audit.State) { vm(s, func(vm *opennebula.VM) { vm.State = opennebula.StateStopped }) }, Refused, "STOPPED"},
 		"link elsewhere": {func(s *audit.State) {
@@ -123,7 +127,7 @@ func TestVerdicts(t *testing.T) {
 		"no link": {func(s *audit.State) { delete(s.Nodes[1].Report.Audit.Homes[0].Links, "disk.0") }, Adopt, ""},
 		"thin": {func(s *audit.State) {
 			s.Nodes[0].Report.Volumes = append(s.Nodes[0].Report.Volumes, volumeOf("lv-one-42-pool", lvm.Off))
-		}, Refused, "thin pool"},
+		}, Refused, "onevm disk-saveas"},
 		"thin pool of another": {func(s *audit.State) {
 			s.Nodes[0].Report.Volumes = append(s.Nodes[0].Report.Volumes, volumeOf("lv-one-420-pool", lvm.Off))
 		}, Adopt, ""},
@@ -157,11 +161,80 @@ func TestHomesOfTheirOwn(t *testing.T) {
 	for fstype, verdict := range map[string]Verdict{"ext4": Refused, "nfs4": Adopt} {
 		all := Decide(s, on(fstype))
 		assert.Equal(t, verdict, all[0].Verdict, fstype)
-		assert.Equal(t, Adopt, all[2].Verdict, "VM 43 is undeployed, and gets a new home")
 	}
-	assert.Contains(t, Decide(s, nil)[0].Why, "node1 has the home of VM 42 on no file system that all nodes share", "it did not tell")
+	assert.Contains(t, Decide(s, nil)[0].Why, "/var/lib/one/datastores/100 is not a shared file system on node1", "the node did not answer")
+	halfway := on("nfs4")
+	halfway["node2"] = on("ext4")["node1"]
+	assert.Contains(t, Decide(s, halfway)[0].Why, "not a shared file system on node2")
 	s.Nodes = s.Nodes[1:]
 	assert.Equal(t, Adopt, Decide(s, on("ext4"))[0].Verdict, "there is no other node")
+}
+
+// fs_lvm_ssh moves the directory of an undeployed VM to the front-end, with its kernel, UEFI variables and TPM state.
+func TestUndeployedVMNeedsItsDirectory(t *testing.T) {
+	s := laidOut()
+	s.VMs[43].History[0].TMMAD = "fs_lvm_ssh"
+	assert.Contains(t, Decide(s, nil)[2].Why, "onevm resume 43")
+	report := s.Nodes[0].Report.Audit
+	report.Homes = append(report.Homes, agent.Home{DS: 100, VM: 43})
+	assert.Equal(t, Adopt, Decide(s, nil)[2].Verdict)
+}
+
+// adopted returns laidOut after the adoption of all its LVs.
+func adopted() *audit.State {
+	s := laidOut()
+	for _, d := range Decide(s, nil) {
+		each(s, d.Volume, func(v *lvm.Volume) { v.Tags = lvm.DiskTags(d.VM, d.Disk, d.DS) })
+	}
+	return s
+}
+
+func TestReleaseObstacles(t *testing.T) {
+	for _, d := range Decide(adopted(), nil) {
+		assert.Empty(t, d.ReleaseObstacle, d.Volume)
+	}
+	for want, change := range map[string]func(*opennebula.VM){
+		"PROLOG":          func(vm *opennebula.VM) { vm.State, vm.LCMState = opennebula.StateActive, opennebula.LCMProlog },
+		"onevm resume 43": func(vm *opennebula.VM) { vm.History[0].TMMAD = "fs_lvm_ssh" },
+		"DRIVER=qcow2":    func(vm *opennebula.VM) { vm.Disks[0].Driver = "qcow2" },
+	} {
+		s := adopted()
+		vm := s.VMs[43]
+		change(&vm)
+		s.VMs[43] = vm
+		assert.Contains(t, Decide(s, nil)[2].ReleaseObstacle, want)
+	}
+}
+
+// recordingAgents records the requests to the nodes.
+type recordingAgents []string
+
+func (r *recordingAgents) Do(_ context.Context, host string, q agent.Request, _ agent.Transfer) (agent.Result, error) {
+	*r = append(*r, fmt.Sprintf("%s %s %s", host, q.Op, q.Activate))
+	return agent.Result{}, nil
+}
+
+// noDatastores is an oned without datastores.
+type noDatastores struct{ steps.Records }
+
+func (noDatastores) Datastores(context.Context) ([]opennebula.Datastore, error) { return nil, nil }
+
+// fs_lvm does not activate the disks of a powered-off VM when the VM resumes.
+func TestReleaseActivatesTheDisksOfAVMOnItsHost(t *testing.T) {
+	dir := t.TempDir()
+	cfg, err := cxmrc.Parse(strings.NewReader("LOCK_DIR="+dir+"\nSTATE_DIR="+dir), "cxmrc", cxmrc.Driver)
+	require.NoError(t, err)
+	release := func(s *audit.State, index int) []string {
+		each(s, "lv-one-42-0", func(v *lvm.Volume) { v.Mode = lvm.Off })
+		var requests recordingAgents
+		a := &Adopter{Auditor: &audit.Auditor{Executor: &steps.Executor{Config: cfg, Agents: &requests, Records: noDatastores{}}}}
+		require.NoError(t, a.Carry(t.Context(), agent.OpRelease, group, Decide(s, nil)[index]))
+		return requests
+	}
+	assert.Equal(t, []string{"node1 activate exclusive", "node1 release off"}, release(adopted(), 0))
+	assert.Equal(t, []string{"node1 release off"}, release(adopted(), 1), "the LV is active")
+	assert.Equal(t, []string{"node1 release off"}, release(adopted(), 2), "the VM is undeployed")
+	assert.Equal(t, []string{"node1 release off"}, release(laidOut(), 0), "a trial leaves the LV as it was")
 }
 
 // A VM that was deployed with TM clvm keeps it: without the tags nothing could be done with its disks any more.

@@ -19,6 +19,7 @@ import (
 	"one-clvm/internal/clock"
 	"one-clvm/internal/failpoint"
 	"one-clvm/internal/filelock"
+	"one-clvm/lvm"
 	"one-clvm/opennebula"
 	"one-clvm/opennebula/onedconf"
 )
@@ -74,13 +75,30 @@ func (a *Adopter) Carry(ctx context.Context, op agent.Op, group string, d Disk) 
 	q.Operation = steps.NewOperation()
 	release, err := a.keepOut(ctx, d.DS)
 	if err == nil {
-		_, err = a.Change(ctx, d.Node, q)
+		if op == agent.OpRelease {
+			err = a.activateForRelease(ctx, group, d)
+		}
+		if err == nil {
+			_, err = a.Change(ctx, d.Node, q)
+		}
 		release()
 	}
 	if err != nil {
 		return fmt.Errorf("%s disk %d of VM %d: %w", op, d.Disk, d.VM, err)
 	}
 	return nil
+}
+
+// activateForRelease activates an adopted disk on the host of its VM, if the disk is inactive. The stock drivers keep
+// the disks of a powered-off or suspended VM active, and do not activate them when the VM resumes.
+func (a *Adopter) activateForRelease(ctx context.Context, group string, d Disk) error {
+	if d.Verdict != Adopted || !d.here || d.active {
+		return nil
+	}
+	q := d.Request(agent.OpActivate, group)
+	q.Operation, q.Activate, q.Link = steps.NewOperation(), lvm.Exclusive, true
+	_, err := a.Change(ctx, d.Node, q)
+	return err
 }
 
 // keepOut waits for the lock under which the scripts of fs_lvm change the volume group of a datastore, on whatever

@@ -130,14 +130,22 @@ func (t *takeover) release(ctx context.Context) error {
 	for _, d := range stay {
 		fmt.Fprintf(t.io.Out, "%s stays the suite's: OpenNebula has it with TM clvm, as VM %d was deployed\n", d.Volume, d.VM)
 	}
+	var refused error
+	disks = slices.DeleteFunc(disks, func(d adoption.Disk) bool {
+		if d.ReleaseObstacle != "" {
+			fmt.Fprintf(t.io.Out, "%s cannot be released: %s\n", d.Volume, d.ReleaseObstacle)
+			refused = fmt.Errorf("%w: some disks cannot be released; do not restore the stock driver yet", command.ErrFindings)
+		}
+		return d.ReleaseObstacle != ""
+	})
 	if t.yes {
-		return t.carryAll(ctx, agent.OpRelease, disks)
+		return errors.Join(t.carryAll(ctx, agent.OpRelease, disks), refused)
 	}
 	for _, d := range disks {
 		fmt.Fprintf(t.io.Out, "%s: disk %d of VM %d\n", d.Volume, d.Disk, d.VM)
 	}
 	fmt.Fprintf(t.io.Out, "%d volumes can be released: --yes does it\n", len(disks))
-	return nil
+	return refused
 }
 
 func only(disks []adoption.Disk, verdict adoption.Verdict) []adoption.Disk {
