@@ -144,11 +144,12 @@ func TestReapOfOneVolume(t *testing.T) {
 func TestFacts(t *testing.T) {
 	n := newNode(t)
 	asked := ""
-	n.server.Facts = func(_ context.Context, frontEnd string) *facts.Facts {
+	n.server.Facts = func(_ context.Context, frontEnd string, peers []string) *facts.Facts {
 		asked = frontEnd
+		assert.Equal(t, []string{"node2"}, peers)
 		return &facts.Facts{Hostname: "node1"}
 	}
-	res, err := n.do(Request{Op: OpFacts, Operation: "0123456789ab", FrontEnd: "fe.example"}, Transfer{})
+	res, err := n.do(Request{Op: OpFacts, Operation: "0123456789ab", FrontEnd: "fe.example", Peers: []string{"node2"}}, Transfer{})
 	require.NoError(t, err)
 	assert.Equal(t, "node1", res.Facts.Hostname)
 	assert.Equal(t, "fe.example", asked)
@@ -158,5 +159,9 @@ func TestFacts(t *testing.T) {
 	} {
 		_, err := n.do(q, Transfer{})
 		assert.ErrorContains(t, err, "front-end")
+	}
+	for _, peer := range []string{"", "-v", "node2/system?no_verify=1", "root@node2"} {
+		_, err := n.do(Request{Op: OpFacts, Operation: "0123456789ab", Peers: []string{peer}}, Transfer{})
+		assert.ErrorContains(t, err, "invalid peers", peer)
 	}
 }

@@ -114,6 +114,7 @@ type Request struct {
 	Link       bool         `json:"link,omitempty"`      // of OpActivate: also (re)make disk.N in the home
 	Wipe       Wipe         `json:"wipe,omitempty"`      // against old data; "" is WipeDelete
 	FrontEnd   string       `json:"front_end,omitempty"` // of OpFacts: the machine to reach from there
+	Peers      []string     `json:"peers,omitempty"`     // of OpFacts: the hosts whose libvirt the node must reach
 	Force      bool         `json:"force,omitempty"`     // of OpReap: also what another node was wiping, which is down
 	Cached     bool         `json:"cached,omitempty"`    // of OpReap: also all cached images
 	// Rests: of OpAdopt and OpRelease, the VM is stopped or undeployed; of OpRelease also, it is on another node.
@@ -243,6 +244,7 @@ func (q *Request) validateFields(*Config) error {
 		{aPath, q.Path != "", "a path"},
 		{aVolume, q.Volume != "", "a volume name"},
 		{aFrontEnd, q.FrontEnd != "", "a front-end"},
+		{aFrontEnd, len(q.Peers) > 0, "a list of peers"},
 	} {
 		switch _, noun, _ := strings.Cut(f.what, " "); {
 		case needs&f.field != 0 && !f.given:
@@ -279,6 +281,8 @@ func (q *Request) validateIDs(c *Config) error {
 		return fmt.Errorf("host name %q", q.TakeOver)
 	case q.FrontEnd != "" && !hostPattern.MatchString(q.FrontEnd):
 		return fmt.Errorf("front-end %q", q.FrontEnd)
+	case slices.ContainsFunc(q.Peers, func(peer string) bool { return !hostPattern.MatchString(peer) || peer[0] == '-' }):
+		return fmt.Errorf("invalid peers %q: each must be a host name", q.Peers)
 	case q.Patience < 0 || q.Patience > maxPatience:
 		return fmt.Errorf("patience of %d seconds", q.Patience)
 	case q.Activate < lvm.Off || q.Activate > lvm.Shared:

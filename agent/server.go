@@ -36,7 +36,7 @@ type Server struct {
 	OpenGroup func(name string) (lvm.Group, error)
 	Own       func(path string, uid, gid int, mode os.FileMode) error // of a volume's device; nil: chown
 	Disks     func(context.Context) ([]lvm.PhysicalVolume, error)
-	Facts     func(ctx context.Context, frontEnd string) *facts.Facts
+	Facts     func(ctx context.Context, frontEnd string, peers []string) *facts.Facts
 	Version   string
 	Self      string // the program that Confined runs in, with the argument "confined"
 	Root      string // "" outside of tests: where libvirt's files are
@@ -279,7 +279,7 @@ func (c *session) physicalVolumes(ctx context.Context, _ lvm.Group) (Result, err
 }
 
 func (c *session) facts(ctx context.Context, _ lvm.Group) (Result, error) {
-	return Result{Facts: c.Facts(ctx, c.req.FrontEnd)}, nil
+	return Result{Facts: c.Facts(ctx, c.req.FrontEnd, c.req.Peers)}, nil
 }
 
 // mayTakeOver refuses the disks of a node that cannot be reached, where nothing tells that

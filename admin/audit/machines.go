@@ -74,7 +74,7 @@ func (s *State) judgeMachine(id int, nodes []*Node) (Finding, bool) {
 		f.Repair = fmt.Sprintf("on %s: virsh shutdown one-%d; or start it in oned", nodes[0].name(), id)
 	case !nodes[0].is(host(vm)):
 		f.Why = fmt.Sprintf("it runs on %s, and oned has it on %s", nodes[0].name(), host(vm))
-		f.Repair = fmt.Sprintf("tell oned, or bring it back: on %s: virsh migrate --live one-%d qemu+ssh://%s/system", nodes[0].name(), id, host(vm))
+		f.Repair = fmt.Sprintf("tell oned (one-migrate-hook reconcile), or move it back as oneadmin on %s: virsh -c qemu:///system migrate --live one-%d qemu+ssh://%s/system", nodes[0].name(), id, host(vm))
 	default:
 		return s.judgeService(vm, nodes[0])
 	}

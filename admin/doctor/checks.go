@@ -31,6 +31,7 @@ func Checks() []Check {
 		{"GFS2", "Every mounted GFS2 is healthy, and fits the cluster.", requiring(aGFS2, onEach(sharedFileSystems)), nodes},
 		{"links", "A link in a VM's home leads to the VM's own volume.", links, nodes},
 		{"libvirt", "libvirt runs VMs as that user, and leaves devices alone.", requiring(aLibvirt, libvirt), nodes},
+		{"migration", "Each node reaches the libvirt of the other nodes, for live migration.", checkMigration, nodes | oned},
 		{"memory", "All VMs have room with one node gone.", memory, nodes | oned},
 		{"hook ssh", "Nodes reach the front-end, to tell of failovers.", requiring(aHook, onEach(hookSSH)), nodes},
 	}

@@ -45,7 +45,7 @@ func Look(ctx context.Context, front FrontEnd, records Records, ask Ask, names [
 	if len(names) == 0 {
 		return nil, errors.Join(fmt.Errorf("%w: no host is known; name one with --node", ErrNothing), v.Oned.Err)
 	}
-	v.Nodes = atonce.Ask(names, func(name string) Node { return lookAtNode(ctx, ask, name) })
+	v.Nodes = atonce.Ask(names, func(name string) Node { return lookAtNode(ctx, ask, name, v.listPeers(name)) })
 	return v, nil
 }
 
@@ -69,12 +69,12 @@ func (v *View) hosts() (ours, others []string) {
 	return ours, others
 }
 
-func lookAtNode(ctx context.Context, ask Ask, name string) Node {
+func lookAtNode(ctx context.Context, ask Ask, name string, peers []string) Node {
 	n := Node{Name: name, Asked: time.Now()}
 	if n.Err = opennebula.CheckHost(name); n.Err != nil {
 		return n
 	}
-	res, err := ask(ctx, name, agent.Request{Op: agent.OpFacts, Operation: steps.NewOperation()})
+	res, err := ask(ctx, name, agent.Request{Op: agent.OpFacts, Operation: steps.NewOperation(), Peers: peers})
 	n.Answered, n.Facts, n.Err = time.Now(), res.Facts, err
 	if err == nil && n.Facts == nil {
 		n.Err = errors.New("the agent answered without facts: install the same release on both ends")

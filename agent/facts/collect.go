@@ -34,6 +34,9 @@ type Collector struct {
 	FileVGDir string // where file-backed volume groups are
 	FrontEnd  string // "": do not try to reach it
 	Now       func() time.Time
+
+	MigrationURI string   // of the libvirt of another node; %s stands for the node's name
+	Peers        []string // the migration targets of a node that is in no cluster
 }
 
 // partTime bounds each part: a node whose cluster hangs has others to tell of.
@@ -94,7 +97,7 @@ func (c Collector) Collect(ctx context.Context) *Facts {
 	var group errgroup.Group
 	for name, part := range map[string]func(context.Context) error{
 		"host": w.host, "files": w.files, "versions": w.versions, "lvm": w.lvm, "homes": w.homes, "cluster": w.clusterAndHomes,
-		"sanlock": w.sanlock, "pacemaker": w.pacemaker, "rgmanager": w.rgmanager, "front-end": w.reach, "hook": w.hook,
+		"sanlock": w.sanlock, "pacemaker": w.pacemaker, "rgmanager": w.rgmanager, "front-end": w.reach, "hook": w.hook, "migration": w.probeMigration,
 	} {
 		group.Go(func() error { w.part(ctx, name, part); return nil })
 	}
@@ -297,20 +300,23 @@ func (w *collecting) realLVM(ctx context.Context) error {
 	return errors.Join(inspectErr, queueErr)
 }
 
+// readCluster returns the membership of the node's cluster, or nil if no cluster runs on the node.
+func (w *collecting) readCluster(ctx context.Context) (cluster *membership.Cluster, err error) {
+	if w.Installed("corosync-cmapctl") || w.Installed("cman_tool") {
+		if found, readErr := membership.Read(ctx, w.Runner); !errors.Is(readErr, membership.ErrNoCluster) {
+			cluster, err = &found, readErr
+		}
+	}
+	return cluster, err
+}
+
 // clusterAndHomes: the state of a GFS2 is in the kernel and in its lock space.
 func (w *collecting) clusterAndHomes(ctx context.Context) error {
 	var group errgroup.Group
 	var cluster *membership.Cluster
 	var dlm *membership.DLM
-	group.Go(func() error {
-		if !w.Installed("corosync-cmapctl") && !w.Installed("cman_tool") {
-			return nil
-		}
-		found, err := membership.Read(ctx, w.Runner)
-		if errors.Is(err, membership.ErrNoCluster) {
-			return nil
-		}
-		cluster = &found
+	group.Go(func() (err error) {
+		cluster, err = w.readCluster(ctx)
 		return err
 	})
 	var dlmErr error

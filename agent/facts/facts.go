@@ -51,6 +51,8 @@ type Facts struct {
 
 	FrontEnd *Reach `json:"front_end,omitempty"` // nil: it was not asked for
 	Hook     *Reach `json:"hook,omitempty"`      // as the cluster's hook goes; nil: it is not configured
+	// Migration has the result of one connection to the libvirt of each migration target. Older agents omit it.
+	Migration []Reach `json:"migration,omitempty"`
 
 	// Unknown is why a part could not be looked at, by the part's name.
 	Unknown map[string]string `json:"unknown,omitempty"`
@@ -140,7 +142,7 @@ type Link struct {
 	Target string `json:"target"`
 }
 
-// Reach is whether the node reaches the front-end as the user that hooks run as.
+// Reach is the result of a connection from the node to another machine.
 type Reach struct {
 	Host  string `json:"host"`
 	Error string `json:"error,omitempty"`

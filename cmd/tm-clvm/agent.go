@@ -47,10 +47,11 @@ func runAgent(ctx context.Context, io command.Stdio) error {
 		}
 		return lvm2.PhysicalVolumes(ctx, run.Exec{}, cfg.List("ALLOWED_VGS"))
 	}
-	server.Facts = func(ctx context.Context, frontEnd string) *facts.Facts {
+	server.Facts = func(ctx context.Context, frontEnd string, peers []string) *facts.Facts {
 		return facts.Collector{
 			Runner: run.Exec{}, Root: "/", Installed: run.Installed, Version: version.String(), Now: time.Now,
 			Groups: cfg.List("ALLOWED_VGS"), HomeBases: cfg.List("HOME_BASE"), Owner: cfg.String("OWNER"), FileVGDir: cfg.String("FILE_VG_DIR"), FrontEnd: frontEnd,
+			MigrationURI: cfg.MigrationURI(), Peers: peers,
 		}.Collect(ctx)
 	}
 	return server.Serve(ctx, io.In, io.Out)
