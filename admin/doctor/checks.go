@@ -6,6 +6,7 @@ func Checks() []Check {
 		{"oned", "oned answers.", onedAnswers, nobody},
 		{"oned.conf", "oned knows the drivers, and how they work.", onedConf, oned},
 		{"images", "oned has images in the form that their disks are made of.", images, oned},
+		{"scheduler", "The scheduler selects only system datastores that support a VM's images.", checkScheduler, oned},
 		{"host hook", "The cluster alone recovers VMs: a hook of OpenNebula for lost hosts would start them a second time.", hostHooks, nodes | oned},
 		{"ssh", "The front-end reaches every node's agent.", reachable, nobody},
 		{"sudo", "oneadmin may start the agent, the VMM driver's end and the hook's question as root, and nothing else.", onEach(sudoRule), nodes},

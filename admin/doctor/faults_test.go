@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -67,7 +68,18 @@ var faults = []struct {
 	{"an unpacked archive", func(v *View, _, _ *facts.Facts) {
 		v.Oned.Datastores = append(v.Oned.Datastores, opennebula.Datastore{ID: 1, DSMAD: "fs", TMMAD: "clvm", Template: imageFiles})
 		v.Oned.Images, v.Oned.Unpacked = []opennebula.Image{{ID: 7, DatastoreID: 1}, {ID: 8, DatastoreID: 1}}, map[int]bool{7: true}
-	}, "images", "", Fail, "image 7 is a directory", "", `echo 'NO_DECOMPRESS = "YES"' | onedatastore update --append 1 /dev/stdin`},
+	}, "images", "", Fail, "image 7 is a directory", "", updateCommand(1, `NO_DECOMPRESS="YES"`)},
+	{"no list of compatible system datastores", func(v *View, _, _ *facts.Facts) { addStockDatastores(v, nil) },
+		"scheduler", "", Warn, "datastore 1 is not set, so the scheduler can select system datastore 0", "", setupOnly},
+	{"a system datastore was added", func(v *View, _, _ *facts.Facts) {
+		addStockDatastores(v, map[string]string{"COMPATIBLE_SYS_DS": "100, -1", "CLVM_COMPATIBLE_SYS_DS": "100, -1"})
+	}, "scheduler", "", Warn, "out of date", "", setupOnly},
+	{"a custom list with a refused system datastore", func(v *View, _, _ *facts.Facts) {
+		addStockDatastores(v, map[string]string{"COMPATIBLE_SYS_DS": "0,101"})
+	}, "scheduler", "", Warn, "lists system datastore 0", "", updateCommand(1, `COMPATIBLE_SYS_DS="101, -1"`)},
+	{"a custom list with a deleted system datastore", func(v *View, _, _ *facts.Facts) {
+		addStockDatastores(v, map[string]string{"COMPATIBLE_SYS_DS": "7"})
+	}, "scheduler", "", Warn, "lists no system datastore", "", updateCommand(1, `COMPATIBLE_SYS_DS="100, 101, -1"`)},
 	{"images of before", func(v *View, _, _ *facts.Facts) {
 		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "</OPEN", "<VM_MAD><NAME>kvm</NAME></VM_MAD></OPEN", 1))))
 		v.Oned.Hosts = append(v.Oned.Hosts, opennebula.Host{ID: 2, Name: "node3", VMMAD: "kvm"})
@@ -334,7 +346,7 @@ var faults = []struct {
 	{"discard that the device cannot", func(v *View, one, _ *facts.Facts) {
 		v.Oned.Datastores[0].Template["WIPE"] = "discard"
 		one.Disks[0].DiscardMax = 0
-	}, "disks", "", Fail, "sda on node1 cannot discard", "", `echo 'WIPE = "delete"' | onedatastore update --append 0 /dev/stdin`},
+	}, "disks", "", Fail, "sda on node1 cannot discard", "", updateCommand(0, `WIPE="delete"`)},
 	{"multipath longer than a lease", func(_ *View, one, two *facts.Facts) {
 		leased(one, two)
 		one.Disks = []facts.Disk{{Name: "dm-1", Multipath: "mpatha", WriteZeroesMax: 1, QueueRetries: 60, QueueTime: 300, Paths: []facts.Disk{{Name: "sda"}, {Name: "sdb"}}}}
@@ -392,6 +404,23 @@ var faults = []struct {
 	}, "hook ssh", "node1", Warn, "hook.conf names no front-end", "node1", "echo FRONTENDS=frontend >> /etc/one-clvm/hook.conf"},
 	{"a part that did not answer", func(_ *View, one, _ *facts.Facts) { one.Unknown = map[string]string{"homes": "no answer within 20s"} },
 		"unknown", "node1", Warn, "homes could not be looked at", "", ""},
+}
+
+const setupOnly = "/usr/libexec/one-clvm/tm-clvm setup frontend --yes"
+
+func updateCommand(datastore int, line string) string {
+	return fmt.Sprintf(`(f=$(mktemp) && trap 'rm "$f"' EXIT && printf '%%s\n' '%s' >"$f" && onedatastore update %d "$f" --append) && %s`, line, datastore, setupOnly)
+}
+
+// addStockDatastores adds image datastore 1 with this template and system datastores 100 and 101, all with OpenNebula's
+// own driver, to the cluster of our system datastore.
+func addStockDatastores(v *View, template map[string]string) {
+	v.Oned.Datastores = append(v.Oned.Datastores, opennebula.Datastore{ID: 1, TMMAD: "local", Template: template},
+		opennebula.Datastore{ID: 100, TMMAD: "local", Type: opennebula.DatastoreSystem},
+		opennebula.Datastore{ID: 101, TMMAD: "local", Type: opennebula.DatastoreSystem})
+	for i := range v.Oned.Datastores {
+		v.Oned.Datastores[i].ClusterIDs = []int{0}
+	}
 }
 
 // qemuConf is as it must be.

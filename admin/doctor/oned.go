@@ -107,7 +107,7 @@ func onedConf(j *judge) {
 	}
 	set := fix("", "%s setup frontend --yes && systemctl restart opennebula", j.FrontEnd.Program)
 	w := onedconf.Wiring{Release: j.FrontEnd.OpenNebula}
-	for _, ds := range w.Datastores(j.Oned.Datastores, j.Oned.Files) {
+	for _, ds := range w.DriverAttributes(j.Oned.Datastores, j.Oned.Files) {
 		without := "oned counts its disks where they take no space, forgets their snapshots, or lists some that are gone"
 		switch ds.Type {
 		case opennebula.DatastoreSystem:
@@ -171,7 +171,7 @@ func images(j *judge) {
 			continue
 		}
 		if ds := j.Oned.Datastores[i]; ds.DSMAD != onedconf.StorageDriver && j.Oned.Unpacked[image.ID] {
-			j.fail("", fix("", `echo 'NO_DECOMPRESS = "YES"' | onedatastore update --append %d /dev/stdin`, ds.ID), "image %d is a directory: OpenNebula unpacks archives in datastore %d. Register it again after the command, or in a datastore with DS_MAD=clvm; compressed disks need MODE in datastore %d from then on", image.ID, ds.ID, ds.ID)
+			j.fail("", j.updateDatastore(ds.ID, "NO_DECOMPRESS", "YES"), "image %d is a directory: OpenNebula unpacks archives in datastore %d. Register it again after the command, or in a datastore with DS_MAD=clvm; compressed disks need MODE in datastore %d from then on", image.ID, ds.ID, ds.ID)
 		}
 		if j.Oned.Files.Images[image.ID] && !j.FrontEnd.Config.IsShared(image.Source) { // a shared file stays one
 			files = append(files, strconv.Itoa(image.ID))

@@ -40,7 +40,7 @@ func discards(j *judge) {
 			_, sees := state(f, cfg.String("VG_NAME"))
 			i := slices.IndexFunc(f.Disks, func(d facts.Disk) bool { return d.DiscardMax == 0 && isOf(d, cfg.String("VG_NAME")) })
 			if sees && i >= 0 && j.first(ds.Origin()) {
-				j.fail("", fix("", `echo 'WIPE = "delete"' | onedatastore update --append %d /dev/stdin`, ds.ID), "datastore %d has WIPE=discard, and disk %s on %s cannot discard: nothing is done against the data of deleted disks", ds.ID, f.Disks[i].Name, n.Name)
+				j.fail("", j.updateDatastore(ds.ID, "WIPE", "delete"), "datastore %d has WIPE=discard, and disk %s on %s cannot discard: nothing is done against the data of deleted disks", ds.ID, f.Disks[i].Name, n.Name)
 			}
 		})
 	}

@@ -13,9 +13,21 @@ type Datastore struct {
 	Missing []opennebula.Attribute
 }
 
-// Datastores are those of all that lack something; none before the first that is the suite's, since oned
-// refuses to hear of a transfer manager that it was not started with.
+// Datastores returns the updates that the datastores need: those of DriverAttributes, then those of COMPATIBLE_SYS_DS.
+// A datastore can have one update of each kind.
 func (w Wiring) Datastores(all []opennebula.Datastore, files opennebula.Files) []Datastore {
+	updates := w.DriverAttributes(all, files)
+	for _, c := range w.ListCompatibility(all) {
+		if missing := c.Missing(); len(missing) > 0 {
+			updates = append(updates, Datastore{c.Datastore, missing})
+		}
+	}
+	return updates
+}
+
+// DriverAttributes returns the datastores that lack attributes which the transfer manager needs. It returns nil until a
+// datastore uses one-clvm, because oned refuses a transfer manager that it was not started with.
+func (w Wiring) DriverAttributes(all []opennebula.Datastore, files opennebula.Files) []Datastore {
 	if !slices.ContainsFunc(all, func(ds opennebula.Datastore) bool { return ds.TMMAD == StorageDriver }) {
 		return nil
 	}
