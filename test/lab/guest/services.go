@@ -150,8 +150,8 @@ func startSanlock(ctx context.Context) error {
 	return startLVMLockd(ctx, profile.LockSanlock)
 }
 
-// startLVMLockd starts lvmlockd as on an installed node. After Debian 12, a systemd unit replaces the adopt file with a
-// directory there (see lvm2.RecoverLocks). These nodes have no systemd, so this function creates the directory.
+// startLVMLockd starts lvmlockd with lock adoption. From LVM 2.03.25, lvmlockd hangs if its adopt file lists a lockspace.
+// After Debian 12, this function therefore puts a directory in the place of that file.
 func startLVMLockd(ctx context.Context, manager string) error {
 	release, err := os.ReadFile("/etc/debian_version")
 	if err != nil {
