@@ -12,7 +12,7 @@ import (
 )
 
 // The fake onehost applies the rule of the real CLI (format_file in src/cli/command_parser.rb): the template must be
-// a regular file. TestFixes in test/oned runs the command with the real CLI.
+// a regular file.
 func TestFormatUpdateCommand(t *testing.T) {
 	bin, tmp := t.TempDir(), t.TempDir()
 	const onehost = "#!/bin/sh\ntest -f \"$3\" || exit 255\necho \"$1 $2 $4\"\ncat \"$3\"\nexit \"$STATUS\"\n"

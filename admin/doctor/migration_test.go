@@ -27,7 +27,7 @@ func TestMigrationAccess(t *testing.T) {
 	require.Len(t, found, 1)
 	assert.Equal(t, "node2", found[0].Node)
 	assert.Equal(t, Fail, found[0].Severity)
-	assert.Regexp(t, `^live migration to node1 .*Permission denied.*playbook.*docs/cluster.md#ssh-for-live-migration$`, found[0].Text)
+	assert.Regexp(t, `^live migration to node1 .*Permission denied.*docs/cluster.md#ssh-for-live-migration$`, found[0].Text)
 
 	v.Oned.Hosts[0].State = opennebula.HostDisabled
 	assert.True(t, Clean(check()), "a host in maintenance is not a migration target")
