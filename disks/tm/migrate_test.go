@@ -154,7 +154,7 @@ func TestLiveStorageMigrationIsRefused(t *testing.T) {
 	for verb, want := range map[string]error{"premigrate": ErrNotYet, "failmigrate": nil} {
 		b := twoDatastores(t)
 		b.Stdin = bytes.NewReader(b.document())
-		require.ErrorIs(t, b.call(verb+" node1 node1 "+otherHome+" 0 102"), want)
+		require.ErrorIs(t, b.call(verb+" node1 node1 "+otherHome+" 0 102"), want) //nolint:dupword // The source and the destination are the same host.
 		assert.Empty(t, b.nodes.asked, verb)
 	}
 }
