@@ -151,10 +151,10 @@ func TestDisksOfOtherDrivers(t *testing.T) {
 
 // oned permits a live migration between the system datastores of fs_lvm_ssh, also after they have been adopted.
 func TestLiveStorageMigrationIsRefused(t *testing.T) {
-	for verb, want := range map[string]error{"premigrate": ErrNotYet, "failmigrate": nil} {
+	for action, want := range map[string]error{"premigrate": ErrNotYet, "failmigrate": nil} {
 		b := twoDatastores(t)
 		b.Stdin = bytes.NewReader(b.document())
-		require.ErrorIs(t, b.call(verb+" node1 node1 "+otherHome+" 0 102"), want) //nolint:dupword // The source and the destination are the same host.
-		assert.Empty(t, b.nodes.asked, verb)
+		require.ErrorIs(t, b.call(action+" node1 node1 "+otherHome+" 0 102"), want) //nolint:dupword // The source and the destination are the same host.
+		assert.Empty(t, b.nodes.asked, action)
 	}
 }

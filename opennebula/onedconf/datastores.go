@@ -40,12 +40,12 @@ func (w Wiring) DriverAttributes(all []opennebula.Datastore, files opennebula.Fi
 	return lacking
 }
 
-// attributesOf are those that a datastore's template lacks, or has with another value, and
-// that TM_MAD_CONF cannot say for it. Where disks of images take space and what becomes of their
-// snapshots it says once for all datastores; that volatile disks are block devices, for none: oned
-// goes by what the system datastore itself says. Of the datastores that are not the suite's only those
-// of kernels lack something: OpenNebula's own driver for them copies none (src/tm_mad/local/clone, 7.0
-// to 7.4), and tells nobody.
+// attributesOf returns the attributes that a datastore's template lacks or has with another value.
+//
+// TM_MAD_CONF cannot supply these attributes. It has one value of LN_TARGET, CLONE_TARGET and PERSISTENT_SNAPSHOTS for
+// all datastores, and oned reads the DISK_TYPE of volatile disks only from the system datastore's template. A file
+// datastore with the driver local also needs a change, because that driver silently fails to copy kernels
+// (src/tm_mad/local/clone, 7.0 to 7.4).
 func (w Wiring) attributesOf(ds opennebula.Datastore) []opennebula.Attribute {
 	var all []opennebula.Attribute
 	switch {
