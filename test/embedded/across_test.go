@@ -152,7 +152,7 @@ func TestMoveToAnotherVolumeGroupThatFails(t *testing.T) {
 	s.complete(0, lvm.Exclusive)
 	assert.Empty(t, s.volumesOf(otherGroup))
 	s.ok("snap_create", ofSnapshot("node1", 0, 0)...)
-	s.fails([]string{"snapshots", "delete them first"}, "mv", move...)
+	s.fails([]string{"volume has snapshots", "delete the snapshots of disk 0"}, "mv", move...)
 	s.ok("snap_delete", ofSnapshot("node1", 0, 0)...)
 	s.settings(nil, nil) // only the first group is allowed
 	s.fails([]string{otherGroup, "not allowed"}, "mv", move...)
