@@ -34,7 +34,7 @@ func Confined(spec string) int {
 	reports := &reporter{w: json.NewEncoder(os.NewFile(3, "reports"))}
 	err := confined(spec, reports)
 	if err != nil {
-		reports.send(report{Error: &RemoteError{Kind: kindOf(err), Text: err.Error()}})
+		reports.send(report{Error: newRemoteError(err)})
 		return 1
 	}
 	return 0

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/run"
 )
 
@@ -166,30 +167,16 @@ func (c *Client) explain(ctx context.Context, host Host, err, closeErr, sendErr 
 	case errors.As(err, &local):
 		return local.Err
 	case errors.Is(cause, ErrStalled):
-		return fmt.Errorf("%s: %w; what it did there is not known: run tm-clvm volumes", host.Name, cause)
+		err = fmt.Errorf("%w; what it did there is not known: run tm-clvm volumes", cause)
 	case cause != nil:
 		return fmt.Errorf("interrupted (%w); %s takes back what it began", cause, host.Name)
 	case errors.Is(err, ErrUnreachable) && errors.As(err, &ended) && errors.As(closeErr, &failed):
-		return fmt.Errorf("%s: %w%s: %w%s", host.Name, ErrUnreachable, ended.noise, failed, adviceFor(failed))
+		err = fmt.Errorf("%w%s: %w%s", ErrUnreachable, ended.noise, failed, adviceFor(failed))
+		err = errtext.WithSummary(err, SummarizeStartFailure(failed, host.Name))
 	case errors.As(err, &ended) && errors.As(closeErr, &failed):
-		return fmt.Errorf("%s: %w: %w%s", host.Name, err, failed, adviceFor(failed))
+		err = fmt.Errorf("%w: %w%s", err, failed, adviceFor(failed))
 	}
-	return fmt.Errorf("%s: %w", host.Name, err)
-}
-
-// adviceFor knows what usually helps.
-func adviceFor(e *run.Error) string {
-	switch text := e.Stderr; {
-	case strings.Contains(text, "password is required"), strings.Contains(text, "a terminal is required"):
-		return "; install sudoers.d/one-clvm on that node"
-	case strings.Contains(text, "command not found"), strings.Contains(text, "No such file"):
-		return "; install one-clvm on that node, or correct AGENT in cxmrc"
-	case strings.Contains(text, "Host key verification"):
-		return "; add the node's host key to oneadmin's known_hosts"
-	case strings.Contains(text, "Permission denied"):
-		return "; oneadmin's key is not accepted there"
-	}
-	return ""
+	return errtext.WithContext(err, "%s", host.Name)
 }
 
 // conversation is one Do.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/lvm"
 	"one-clvm/tarmode"
 )
@@ -15,7 +16,39 @@ type RemoteError struct {
 	Kind string `json:"kind,omitempty"`
 	Text string `json:"text"`
 	Host string `json:"-"`
+	// Hints describe Text. Older agents send none.
+	errtext.Hints
 }
+
+// newRemoteError returns err in the form in which it is sent.
+func newRemoteError(err error) *RemoteError {
+	remote := &RemoteError{Kind: kindOf(err), Text: err.Error(), Hints: errtext.HintsOf(err)}
+	if len(remote.Text) > maxErrorText {
+		remote.Text = remote.Text[:maxErrorText] + " …"
+	}
+	if len(remote.Context) > maxErrorContext {
+		remote.Context = ""
+	}
+	return remote
+}
+
+// An error frame has room for so many bytes of text and of context, even if JSON needs six bytes for each byte.
+const (
+	maxErrorText    = maxFrame / 8
+	maxErrorContext = maxFrame / 32
+)
+
+// ErrorHints returns the agent's hints, with the host added to the context.
+func (e *RemoteError) ErrorHints() errtext.Hints {
+	hints := e.Hints
+	if e.Host != "" {
+		hints.Context = strings.TrimSuffix(e.Host+": "+hints.Context, ": ")
+	}
+	return hints
+}
+
+// HintsAreComplete hides the summary of the sentinel, because Kind may stem from a failure of the rollback.
+func (e *RemoteError) HintsAreComplete() {}
 
 func (e *RemoteError) Error() string {
 	if e.Host == "" { // the confined child's

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"one-clvm/agent/facts"
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/run"
 	"one-clvm/lvm"
 )
@@ -139,15 +140,8 @@ func decodeRequest(payload []byte) (Request, error) {
 	return q, err
 }
 
-// maxErrorText is what an error frame has room for, in bytes, however it is encoded.
-const maxErrorText = maxFrame / 8
-
 func (c *session) refuse(err error) error {
-	remote := RemoteError{Kind: kindOf(err), Text: err.Error()}
-	if len(remote.Text) > maxErrorText {
-		remote.Text = remote.Text[:maxErrorText] + " …"
-	}
-	return errors.Join(err, c.frames.writeJSON(frameError, remote))
+	return errors.Join(err, c.frames.writeJSON(frameError, newRemoteError(err)))
 }
 
 // listen feeds the payload pipe until the trailer, and notices when the peer goes.
@@ -297,7 +291,8 @@ func (c *session) mayTakeOver(ctx context.Context, g lvm.Group) error {
 	}) {
 		return nil // they were taken off that node before it was lost
 	}
-	return &lvm.Error{Op: string(c.req.Op), Group: g.Name(), Err: fmt.Errorf("%w, perhaps: oned has lost %s, where the disks of VM %d are, and the group has no lock manager that knows whether they are in use there: make sure that the node is off, then run onehost offline %s", lvm.ErrLocked, c.req.TakeOver, c.req.VM, c.req.TakeOver)}
+	lost := fmt.Errorf("%w, perhaps: oned has lost %s, where the disks of VM %d are, and the group has no lock manager that knows whether they are in use there: make sure that the node is off, then run onehost offline %s", lvm.ErrLocked, c.req.TakeOver, c.req.VM, c.req.TakeOver)
+	return &lvm.Error{Op: string(c.req.Op), Group: g.Name(), Err: errtext.WithSummary(lost, "node lost; power it off, then run onehost offline "+c.req.TakeOver)}
 }
 
 // owner is the user and group that links and files in a home belong to.

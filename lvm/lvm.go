@@ -14,6 +14,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"one-clvm/internal/errtext"
 )
 
 // Sentinels: what went wrong, decided by re-reading the volume group's report, never
@@ -26,11 +28,11 @@ var (
 	// ErrExists: a volume of that name is already in the volume group.
 	ErrExists = errors.New("volume already exists")
 	// ErrNoSpace: the volume group has too few free extents.
-	ErrNoSpace = errors.New("volume group has too little free space")
+	ErrNoSpace = errtext.New("volume group has too little free space", "not enough space in the VG; run vgextend or delete disks")
 	// ErrInUse: the volume is open on this node (mounted, or a VM runs on it).
 	ErrInUse = errors.New("volume is in use")
 	// ErrLocked: another node holds the volume in a conflicting mode.
-	ErrLocked = errors.New("volume is locked by another node")
+	ErrLocked = errtext.New("volume is locked by another node", "LV locked by another node; release it there, then retry")
 	// ErrUnlocked: the group has no lock manager, and nothing else shows that this node is
 	// the only one that changes it.
 	ErrUnlocked = errors.New("volume group has no lock manager")
@@ -61,12 +63,15 @@ type Error struct {
 	Err    error
 }
 
-func (e *Error) Error() string {
+func (e *Error) Error() string { return fmt.Sprintf("%s: %v", e.ErrorHints().Context, e.Err) }
+
+// ErrorHints marks the operation and its object as context.
+func (e *Error) ErrorHints() errtext.Hints {
 	name := e.Group
 	if e.Volume != "" {
 		name += "/" + e.Volume
 	}
-	return fmt.Sprintf("%s %s: %v", e.Op, name, e.Err)
+	return errtext.Hints{Context: e.Op + " " + name}
 }
 
 func (e *Error) Unwrap() error { return e.Err }

@@ -6,9 +6,12 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/mattn/go-isatty"
+
+	"one-clvm/internal/errtext"
 )
 
 const (
@@ -70,8 +73,8 @@ func formOf(w io.Writer, v Version) form {
 	return block
 }
 
-// Error reports why the verb failed: the message that users see. It is the last thing
-// to be reported; nil reports nothing.
+// Error reports why the action failed, and must be the last report. A nil error reports nothing. oned receives the
+// cause before the context, because oned stores only the beginning of the message in a VM's ERROR attribute.
 func (r *Reporter) Error(err error) {
 	if err == nil {
 		return
@@ -79,7 +82,14 @@ func (r *Reporter) Error(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.held = nil
-	text := r.readable(err.Error(), maxLine)
+	text := err.Error()
+	if r.form != terminal {
+		text = errtext.CauseFirst(err)
+	}
+	text = r.readable(text, maxLine)
+	if strings.HasPrefix(text, "-") { // oned takes such a message for an empty one
+		text = "failed: " + text
+	}
 	if text == "" {
 		text = "failed without a message"
 	}

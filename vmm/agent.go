@@ -13,6 +13,7 @@ import (
 
 	"one-clvm/agent"
 	"one-clvm/internal/clock"
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/failpoint"
 	"one-clvm/internal/run"
 	"one-clvm/lvm"
@@ -62,7 +63,7 @@ func (a *Agent) Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 		err = fmt.Errorf("%w: %w", agent.ErrStopped, err)
 	}
 	if err != nil {
-		last.Error = err.Error()
+		last.Error, last.Hints = err.Error(), errtext.HintsOf(err)
 	}
 	return errors.Join(err, lines.Encode(last))
 }

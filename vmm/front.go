@@ -15,7 +15,9 @@ import (
 	"strconv"
 	"strings"
 
+	"one-clvm/agent"
 	"one-clvm/cxmrc"
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/run"
 	"one-clvm/opennebula"
 	"one-clvm/vmm/cluster"
@@ -84,7 +86,7 @@ func (d *Driver) Do(ctx context.Context, verb string, argv []string) error {
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("%s of VM %d on %s: %w", call.Verb, call.VM, call.Host, err)
+		return errtext.WithContext(err, "%s of VM %d on %s", call.Verb, call.VM, call.Host)
 	}
 	switch {
 	case q.Verb == VerbPoll: // it changes nothing in any case
@@ -257,24 +259,25 @@ func (d *Driver) peer(call opennebula.VMMCall) []string {
 }
 
 // ask starts the privileged end and passes on what it says; the last line is the answer.
-func (d *Driver) ask(ctx context.Context, agent []string, q Request) (Line, error) {
+func (d *Driver) ask(ctx context.Context, argv []string, q Request) (Line, error) {
 	text, err := json.Marshal(q)
 	if err != nil {
 		return Line{}, err
 	}
 	answer := &answer{report: d.Report}
-	_, err = d.Runner.Run(ctx, run.Cmd{Path: agent[0], Args: agent[1:], Stdin: bytes.NewReader(text), Stdout: answer})
+	_, err = d.Runner.Run(ctx, run.Cmd{Path: argv[0], Args: argv[1:], Stdin: bytes.NewReader(text), Stdout: answer})
 	switch {
 	case answer.broken != nil:
 		return Line{}, answer.broken
 	case answer.last.Error != "":
-		return Line{}, errors.New(answer.last.Error)
+		return Line{}, errtext.WithHints(errors.New(answer.last.Error), answer.last.Hints)
 	case answer.last.Done && q.Verb == VerbPoll && answer.last.Survey == nil:
 		return Line{}, errors.New("the privileged end gave no figures: is it of another version?")
 	case answer.last.Done:
 		return answer.last, nil
 	case err != nil:
-		return Line{}, fmt.Errorf("%w: %w; is sudoers.d/one-clvm-vmm installed there?", errNoAnswer, err)
+		err = fmt.Errorf("%w: %w; is sudoers.d/one-clvm-vmm installed there?", errNoAnswer, err)
+		return Line{}, errtext.WithSummary(err, agent.SummarizeStartFailure(err, q.Node))
 	}
 	return Line{}, errors.New("the privileged end ended without a result; run the verb again")
 }

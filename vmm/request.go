@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/lazyregexp"
 	"one-clvm/opennebula"
 	"one-clvm/vmm/cluster"
@@ -57,6 +58,8 @@ type Line struct {
 	Warn  bool   `json:"warn,omitempty"`
 	Done  bool   `json:"done,omitempty"`
 	Error string `json:"error,omitempty"`
+	// Hints describe Error. Older agents send none.
+	errtext.Hints
 	// Plan is what would be done, of a request with DryRun.
 	Plan string `json:"plan,omitempty"`
 	// Survey is the answer of poll.

@@ -155,7 +155,8 @@ func TestResourceSaysTheCause(t *testing.T) {
 	status, stderr := n.call(t, "start", nil)
 	assert.Equal(t, ocfGeneric, status)
 	assert.Contains(t, stderr, "ocf-exit-reason:create: "+cause+"\n")
-	assert.Contains(t, stderr, "ERROR: create: virsh -c qemu:///system create /dev/stdin: error: Failed to create domain")
+	assert.Contains(t, stderr, "ERROR: "+cause+". error: Failed to create domain")
+	assert.Contains(t, stderr, "[create: virsh -c qemu:///system create /dev/stdin]")
 }
 
 func TestResourceStop(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"one-clvm/agent"
 	"one-clvm/cxmrc"
 	"one-clvm/disks/steps"
+	"one-clvm/internal/errtext"
 	"one-clvm/lvm"
 	"one-clvm/opennebula"
 )
@@ -61,7 +62,7 @@ func (d *Driver) Do(ctx context.Context, name string, argv []string) error {
 	}
 	action, id, err := opennebula.ReadDriverAction(argv, d.Stdin)
 	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+		return errtext.WithContext(err, "%s", name)
 	}
 	c := &call{DriverAction: action, verb: name}
 	subject := name
@@ -83,7 +84,7 @@ func (d *Driver) Do(ctx context.Context, name string, argv []string) error {
 		_ = d.WarnImage(ctx, name, func(context.Context) (int, error) { return action.Image.ID, nil }) // logs the error
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", subject, err)
+		return errtext.WithContext(err, "%s", subject)
 	}
 	return nil
 }

@@ -112,7 +112,7 @@ func (x *Executor) reach(ctx context.Context, s *Step, meter *progress.Meter) (a
 		if err == nil {
 			return res, nil
 		}
-		failed = errors.Join(failed, err)
+		failed = errors.Join(err, failed) // the last failure is the cause: the earlier nodes were passed over
 		// Where no lock manager keeps them apart, the silent one may be changing the volume group.
 		unsure := s.Request.SingleWriter && s.Request.Changes() && errors.Is(err, agent.ErrUnreachable)
 		if unsure || !x.passOver(chosen, s.Host, err) {

@@ -10,6 +10,7 @@ import (
 	"one-clvm/agent"
 	"one-clvm/cxmrc"
 	"one-clvm/disks/steps"
+	"one-clvm/internal/errtext"
 	"one-clvm/opennebula"
 )
 
@@ -92,7 +93,7 @@ func (d *Driver) name(call opennebula.Call, err error) error {
 	if call.Home.Disk >= 0 {
 		subject += fmt.Sprintf(" disk %d", call.Home.Disk)
 	}
-	return fmt.Errorf("%s: %w", subject, err)
+	return errtext.WithContext(err, "%s", subject)
 }
 
 // request starts a request for the VM of a call, on the system datastore of its home.

@@ -11,6 +11,7 @@ import (
 	"one-clvm/agent"
 	"one-clvm/disks/steps"
 	"one-clvm/internal/diskimage"
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/failpoint"
 	"one-clvm/internal/publish"
 	"one-clvm/lvm"
@@ -65,6 +66,7 @@ func (d *Driver) planSave(ctx context.Context, call opennebula.Call) ([]steps.St
 		err = d.removeWhatIsSaved(ctx, save, target.path, err)
 		if vm, _ := d.Records.VM(ctx, call.VM); err != nil && vm != nil && vm.LCMState.String() == "EPILOG" { // after whose failure oned calls DELETE
 			err = fmt.Errorf("%w; terminating the VM again would delete the disk, which alone has what it wrote: mend this, then onevm recover --retry %d", err, call.VM)
+			err = errtext.WithSummary(err, "disk not saved; do not terminate again; see the VM's log")
 		}
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/failpoint"
 )
 
@@ -82,14 +83,48 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	s := strings.Join(e.Argv, " ")
-	if e.Err != nil {
-		s += ": " + e.Err.Error()
-	}
+	s := e.describeExit()
 	if text := strings.TrimSpace(e.Stderr); text != "" {
 		s += ": " + strings.Join(strings.Fields(text), " ")
 	}
 	return s
+}
+
+// describeExit returns the command line and how the program ended.
+func (e *Error) describeExit() string {
+	s := strings.Join(e.Argv, " ")
+	if e.Err != nil {
+		s += ": " + e.Err.Error()
+	}
+	return s
+}
+
+// ErrorHints marks the command line and the exit status as context, if the program exited with a message of its own.
+// virsh prints the cause at the end of a long message, so that end becomes the summary.
+func (e *Error) ErrorHints() errtext.Hints {
+	if e.Status <= 0 || strings.TrimSpace(e.Stderr) == "" {
+		return errtext.Hints{}
+	}
+	hints := errtext.Hints{Context: e.describeExit()}
+	if len(e.Argv) > 0 && e.Argv[0] == "virsh" && len(e.Stderr) > errtext.MaxVMMSummary {
+		hints.Summary = strings.TrimSuffix(e.LastCause(errtext.MaxVMMSummary), ".")
+	}
+	return hints
+}
+
+// LastCause returns the last line of standard error. While that line is longer than limit bytes, its first prefix that
+// ends in ": " is removed.
+func (e *Error) LastCause(limit int) string {
+	text := strings.TrimSpace(e.Stderr)
+	cause := strings.TrimPrefix(strings.TrimSpace(text[strings.LastIndexByte(text, '\n')+1:]), "error: ")
+	for len(cause) > limit {
+		_, rest, found := strings.Cut(cause, ": ")
+		if !found {
+			break
+		}
+		cause = rest
+	}
+	return cause
 }
 
 func (e *Error) Unwrap() error { return e.Err }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/run"
 	"one-clvm/lvm"
 	"one-clvm/lvm/lvm2"
@@ -235,7 +236,9 @@ func TestRefusesSharedGroupWithoutLockManager(t *testing.T) {
 			func() error { _, err := c.a.Tag(ctx, disk, lvm.Tags{"x"}, nil); return err },
 			func() error { _, err := c.a.Volumes(ctx); return err },
 		} {
-			assert.ErrorIs(t, call(), lvm2.ErrNoLockManager, "state %d", state)
+			err := call()
+			require.ErrorIs(t, err, lvm2.ErrNoLockManager, "state %d", state)
+			assert.Regexp(t, "lock manager is down.*run tm-clvm doctor", errtext.CauseFirst(err)[:errtext.MaxSummary])
 		}
 		assert.Empty(t, c.hostA.Writers())
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/lvm"
 	"one-clvm/lvm/lvm2"
 	"one-clvm/lvm/lvm2/lvmfake"
@@ -43,6 +44,7 @@ func TestErrLockedNamesTheHolder(t *testing.T) {
 			}
 			_, err := group.Activate(t.Context(), disk, lvm.Exclusive)
 			require.ErrorIs(t, err, lvm.ErrLocked)
+			assert.Regexp(t, "locked by another node.*then retry", errtext.CauseFirst(err)[:errtext.MaxSummary])
 			assert.ErrorContains(t, err, "volume is locked by another node: "+want, c)
 		}
 	}

@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"one-clvm/internal/clock"
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/run"
 	"one-clvm/lvm"
 )
@@ -37,7 +38,7 @@ var ErrNoEffect = errors.New("LVM reported success without the effect")
 
 // ErrNoLockManager says that the volume group is shared, and that its lock manager does
 // not serve it on this node.
-var ErrNoLockManager = errors.New("the volume group's lock manager is not running on this node")
+var ErrNoLockManager = errtext.New("the volume group's lock manager is not running on this node", "the node's lock manager is down or faulty; run tm-clvm doctor")
 
 // ErrGroupBusy says that another node holds the lock of the whole volume group, or the
 // global one: it changes metadata. It says nothing about a volume.

@@ -20,7 +20,7 @@ import (
 func TestFormOfErrors(t *testing.T) {
 	s := start(t, testbed.Options{})
 	s.vm(fakeoned.VolatileDisk(0, "", 8))
-	const message = "mkimage of VM 42 disk 5: VM 42 has no disk 5"
+	const message = "VM 42 has no disk 5 [mkimage of VM 42 disk 5]"
 	bad := append([]string{"8", "raw", at("node1", 5)}, ofSystem...)
 	for version, want := range map[string]string{
 		"4.2.0":  "ERROR MESSAGE --8<------\n" + message + "\nERROR MESSAGE ------>8--\n",

@@ -411,7 +411,7 @@ func (l *life) refusal() {
 	l.Helper()
 	result, _ := l.run(line{call: "mkimage 16 raw node1:{home}/disk.7 42 {ds}"})
 	require.Equal(l, 1, result.Status)
-	assert.Equal(l, "mkimage of VM 42 disk 7: VM 42 has no disk 7", l.shown(result.Stderr))
+	assert.Equal(l, "VM 42 has no disk 7 [mkimage of VM 42 disk 7]", l.shown(result.Stderr))
 }
 
 // shown is what the release shows its user of a failed script's standard error.

@@ -48,7 +48,9 @@ func (v *vm) is(state string) *opennebula.VM {
 		now, err = v.oned.VM(v.Context(), v.id)
 		require.NoError(v, err)
 		v.noError()
-		require.False(v, now.State == opennebula.StateActive && now.LCMState.Failed(), "%s: %s", name(), now.Attributes["ERROR"])
+		if now.State == opennebula.StateActive && now.LCMState.Failed() {
+			require.FailNow(v, name(), v.storedError(v.id))
+		}
 		return name() == state
 	})
 	return now

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"one-clvm/internal/clock"
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/failpoint"
 	"one-clvm/internal/run"
 	"one-clvm/internal/undo"
@@ -147,7 +148,7 @@ func (x *Executor) carryOut(ctx context.Context, o Order, plan Plan) error {
 			}
 		}
 		if err != nil {
-			return taken.Unwind(context.WithoutCancel(ctx), fmt.Errorf("%s: %w", step, err))
+			return taken.Unwind(context.WithoutCancel(ctx), errtext.WithContext(err, "%s", step))
 		}
 	}
 	return nil

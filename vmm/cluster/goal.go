@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 	"strings"
+
+	"one-clvm/internal/errtext"
 )
 
 // Reached says whether a goal is reached in a state; an error, that it will not be.
@@ -53,7 +55,9 @@ func running(node string, o Order, s State) (bool, error) {
 	}
 	for _, f := range c.Failures {
 		if f.Operation == "start" && f.Node == node && c.Pending == "" && len(c.Running) == 0 {
-			return false, fmt.Errorf("%w to start %s: %s", ErrFailed, o.Service.Name, reasons(c.Failures))
+			failed := fmt.Errorf("%w to start %s", ErrFailed, o.Service.Name)
+			context := fmt.Sprintf("%v: %s on %s", failed, c.Failures[0].Operation, c.Failures[0].Node)
+			return false, errtext.WithHints(fmt.Errorf("%w: %s", failed, reasons(c.Failures)), errtext.Hints{Context: context})
 		}
 	}
 	switch {

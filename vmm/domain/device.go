@@ -9,6 +9,7 @@ import (
 
 	"github.com/beevik/etree"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/xmldoc"
 	"one-clvm/opennebula"
 	"one-clvm/vmm/cluster"
@@ -184,7 +185,7 @@ func (d *Domain) again(change func(root *etree.Element) error) error {
 		err = after.check()
 	}
 	if err != nil {
-		return fmt.Errorf("domain of VM %d: %w", d.owner.VM, err)
+		return errtext.WithContext(err, "domain of VM %d", d.owner.VM)
 	}
 	*d = *after
 	return nil

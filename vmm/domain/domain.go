@@ -20,6 +20,7 @@ import (
 
 	"github.com/beevik/etree"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/xmldoc"
 	"one-clvm/opennebula"
 	"one-clvm/vmm/cluster"
@@ -111,7 +112,7 @@ func read(r io.Reader, d Domain) (*Domain, error) {
 		err = d.check()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("domain of VM %d: %w", d.owner.VM, err)
+		return nil, errtext.WithContext(err, "domain of VM %d", d.owner.VM)
 	}
 	return &d, nil
 }

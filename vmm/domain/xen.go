@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/lazyregexp"
 )
 
@@ -58,7 +59,7 @@ var (
 func ReadXen(r io.Reader, owner Owner, name string) (*Xen, error) {
 	settings, err := parseXen(io.LimitReader(r, maxDocument))
 	if err != nil {
-		return nil, fmt.Errorf("configuration of VM %d: %w", owner.VM, err)
+		return nil, errtext.WithContext(err, "configuration of VM %d", owner.VM)
 	}
 	return newXen(settings, owner, name)
 }
@@ -67,7 +68,7 @@ func newXen(settings map[string]setting, owner Owner, name string) (*Xen, error)
 	x := &Xen{owner: owner, settings: map[string]setting{}}
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		if err := x.take(key, settings[key]); err != nil {
-			return nil, fmt.Errorf("configuration of VM %d: %w", owner.VM, err)
+			return nil, errtext.WithContext(err, "configuration of VM %d", owner.VM)
 		}
 	}
 	if name != "" {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/run"
 	"one-clvm/vmm/cluster"
 )
@@ -26,21 +27,12 @@ type Reason struct {
 // ReasonOf is that of an error. Where Pacemaker has no room for all of it, a program that failed is
 // left out with what it said, but for the end of it: that is the cause.
 func ReasonOf(err error, clean func(string) string) Reason {
-	r := Reason{Whole: clean(err.Error())}
+	r := Reason{Whole: clean(errtext.CauseFirst(err))}
 	r.Told = r.Whole
 	var failed *run.Error
 	if len(r.Told) > reasonRoom && errors.As(err, &failed) && strings.TrimSpace(failed.Stderr) != "" {
 		before, _, _ := strings.Cut(err.Error(), failed.Error())
-		lines := strings.Split(strings.TrimSpace(failed.Stderr), "\n")
-		said := lines[len(lines)-1]
-		for len(before)+len(said) > reasonRoom {
-			_, rest, more := strings.Cut(said, ": ")
-			if !more {
-				break
-			}
-			said = rest
-		}
-		r.Told = clean(before + strings.TrimPrefix(strings.TrimSpace(said), "error: "))
+		r.Told = clean(before + failed.LastCause(reasonRoom-len(before)))
 	}
 	r.Told = r.Told[:min(len(r.Told), reasonRoom)]
 	for !utf8.ValidString(r.Told) {

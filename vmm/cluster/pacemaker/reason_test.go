@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"one-clvm/internal/errtext"
 	"one-clvm/internal/run"
 	"one-clvm/vmm/cluster"
 	"one-clvm/vmm/cluster/virsh"
@@ -36,7 +37,7 @@ func TestReasonInTheRoomThatPacemakerHas(t *testing.T) {
 	} {
 		r := ReasonOf(err, clean)
 		assert.Equal(t, told, r.Told)
-		assert.Equal(t, clean(err.Error()), r.Whole)
+		assert.Equal(t, clean(errtext.CauseFirst(err)), r.Whole)
 	}
 }
 
