@@ -11,6 +11,16 @@ import (
 	"one-clvm/internal/run"
 )
 
+// maskedUnits do nothing that a test needs, and delay the boot of an emulated node.
+var maskedUnits = []string{
+	// These units rebuild caches that the installation of the packages has already built.
+	"ldconfig.service", "systemd-hwdb-update.service", "systemd-journal-catalog-update.service",
+	// The image does not contain the modules for these units.
+	"systemd-binfmt.service", "proc-sys-fs-binfmt_misc.automount", "nfs-blkmap.service",
+	// Nobody logs in on a console, and periodic maintenance would compete with the test.
+	"getty.target", "timers.target", "e2scrub_reap.service",
+}
+
 // settle writes below newRoot what Debian's installer would, and has systemd serve the lab.
 func settle(o options) error {
 	for path, text := range map[string]string{
@@ -19,6 +29,11 @@ func settle(o options) error {
 		"/etc/network/interfaces": fmt.Sprintf(interfaces, o.node),
 	} {
 		if err := putFile(newRoot+path, []byte(text), 0o644); err != nil {
+			return err
+		}
+	}
+	for _, unit := range maskedUnits {
+		if err := os.Symlink("/dev/null", filepath.Join(newRoot, "etc/systemd/system", unit)); err != nil {
 			return err
 		}
 	}
