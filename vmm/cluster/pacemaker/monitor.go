@@ -53,7 +53,11 @@ func parseReport(r io.Reader) (*etree.Element, error) {
 	if status := root.SelectElement("status"); status != nil && status.SelectAttrValue("code", "0") != "0" {
 		return nil, fmt.Errorf("%w on this node: %s: start pacemaker", cluster.ErrDown, status.SelectAttrValue("message", ""))
 	}
-	for _, section := range []string{"summary", "nodes", "resources"} {
+	sections := []string{"summary", "nodes"}
+	if root.FindElement("./summary/resources_configured[@number='0']") == nil { // crm_mon omits an empty section.
+		sections = append(sections, "resources")
+	}
+	for _, section := range sections {
 		if root.SelectElement(section) == nil {
 			return nil, fmt.Errorf("%w: the report of crm_mon is not whole: no %s", cluster.ErrDown, section)
 		}

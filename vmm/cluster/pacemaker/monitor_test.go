@@ -112,3 +112,17 @@ func FuzzParseMonitor(f *testing.F) {
 		}
 	})
 }
+
+// The report was recorded from Pacemaker 2.1.5, which omits the section "resources" if there is no resource.
+func TestReportWithoutResources(t *testing.T) {
+	text, err := os.ReadFile("testdata/crm_mon-empty.xml")
+	require.NoError(t, err)
+	survey, err := parseSurvey(strings.NewReader(string(text)), nil)
+	require.NoError(t, err)
+	assert.Empty(t, survey.VMs)
+	assert.Equal(t, cluster.Condition{}, parsed(t, string(text), "one-42").Service)
+
+	incomplete := strings.Replace(string(text), `<resources_configured number="0"`, `<resources_configured number="1"`, 1)
+	_, err = parseSurvey(strings.NewReader(incomplete), nil)
+	require.ErrorIs(t, err, cluster.ErrDown)
+}
