@@ -53,6 +53,8 @@ var Driver = Registry{
 		Doc: "What a disk that is not persistent is made of an image on the SAN. copy: a volume of its own. snapshot: an LVM snapshot of the image, made at once; then all VMs on snapshots of it run on one node, and none can be migrated live."},
 	{Name: "WIPE", Kind: KindEnum, Default: "delete", Choices: wipePolicies, Datastore: true,
 		Doc: "What is done against old data. delete: a deleted disk is zeroed and verified before its space is free. discard: it is only discarded. create: it keeps its data. With these three a new disk is zeroed, unless its space is known to be zero (tm-clvm wipe-free). off: guests can read what former disks held. The nodes' agent.conf may demand more."},
+	{Name: "VMM_DRIVER", Kind: KindEnum, Default: "rhcs", Choices: []string{"rhcs", "kvm"}, Datastore: true,
+		Doc: "Driver that starts VMs of a clvm system datastore on kvm hosts. rhcs: the driver of one-clvm, which makes each VM a cluster resource. kvm: OpenNebula's own driver. A running VM keeps its driver until it is powered off."},
 	{Name: "AGENT", Kind: KindPath, Default: "/usr/libexec/one-clvm/tm-clvm",
 		Doc: "The suite's program on the nodes; the nodes' sudo rule names the same path."},
 	{Name: "SSH", Kind: KindProgram, Default: "ssh",

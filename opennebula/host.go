@@ -9,6 +9,9 @@ import (
 // HostState is HOST/STATE.
 type HostState int
 
+// HostMonitored is the state of a host that is in service and answers.
+const HostMonitored HostState = 2
+
 // The states in which oned itself does not use a host.
 const (
 	HostError              HostState = 3

@@ -1,10 +1,16 @@
 package opennebula
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
+	"io"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+
+	"one-clvm/internal/lazyregexp"
 )
 
 // VMSight is what a host tells of one VM.
@@ -105,4 +111,42 @@ func MonitorProbe(sights []VMSight) string {
 		}
 	}
 	return out.String()
+}
+
+var statusLine = lazyregexp.New(`^VM = \[ ID="([0-9]+)",.*\]\s*$`)
+
+// FilterStatusLines returns the lines of a status probe's output that describe a VM for which keep returns true. It
+// drops SYNC_STATE and MISSING_STATE, so oned concludes nothing about other VMs.
+func FilterStatusLines(output string, keep func(vm int) bool) string {
+	var kept strings.Builder
+	for line := range strings.SplitSeq(output, "\n") {
+		match := statusLine.FindStringSubmatch(line)
+		if match == nil {
+			continue
+		}
+		if vm, err := ParseID(match[1]); err == nil && keep(vm) {
+			kept.WriteString(line + "\n")
+		}
+	}
+	return kept.String()
+}
+
+// FormatDiskSizes returns the line of the probe vm/monitor that reports DISK_SIZE, given the size in MiB of each disk
+// by DISK_ID. monitord merges the line with the VM's other values.
+func FormatDiskSizes(vm int, sizes map[int]int64) string {
+	var values strings.Builder
+	for _, disk := range slices.Sorted(maps.Keys(sizes)) {
+		fmt.Fprintf(&values, "DISK_SIZE = [ ID=%d, SIZE=%d ]\n", disk, sizes[disk])
+	}
+	return fmt.Sprintf("VM = [ ID=\"%d\", MONITOR=\"%s\" ]\n", vm, base64.StdEncoding.EncodeToString([]byte(values.String())))
+}
+
+// ReadDatastoreLocation returns DATASTORE_LOCATION from the configuration that the monitor client writes to the
+// standard input of each probe.
+func ReadDatastoreLocation(r io.Reader) (string, error) {
+	root, err := parseRoot(r, "MONITOR_CONFIGURATION")
+	if err != nil {
+		return "", err
+	}
+	return cmp.Or((&fields{element: root}).text("DATASTORE_LOCATION"), "/var/lib/one/datastores"), nil
 }

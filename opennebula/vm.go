@@ -18,6 +18,8 @@ type VM struct {
 	State    State
 	LCMState LCMState // counts while State is StateActive
 
+	DeployID string // one-ID or the domain's UUID; empty before the first start
+
 	Registered time.Time // zero where the document does not tell
 
 	Disks   []Disk
@@ -76,6 +78,7 @@ func readVM(root *etree.Element) (*VM, error) {
 		ID:        f.id("ID"),
 		Name:      f.text("NAME"),
 		UserName:  f.text("UNAME"),
+		DeployID:  f.text("DEPLOY_ID"),
 		Snapshots: map[int][]Snapshot{},
 	}
 	f.object = fmt.Sprintf("VM %d", vm.ID)

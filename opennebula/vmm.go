@@ -93,6 +93,7 @@ func ParseVMM(name string, argv []string) (VMMCall, error) {
 
 var (
 	diskTarget = lazyregexp.New(`^[a-z]{2,4}[a-z]$`) // vda, xvdb, hdc
+	domainUUID = lazyregexp.New(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 	macAddress = lazyregexp.New(`^[0-9a-f]{2}(:[0-9a-f]{2}){5}$`)
 	deviceName = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.:-]{0,62}$`) // of a bridge, a NIC's model, its target
 )
@@ -170,13 +171,13 @@ func nameOrNone(text string) (string, error) {
 }
 
 // check makes sure that all arguments are about the same VM. Where oned has no deploy id (a deploy
-// that failed is cancelled) it is empty or a dash.
+// that failed is cancelled) it is empty or a dash. OpenNebula's own driver and probe set the domain's UUID.
 func (c *VMMCall) check() error {
 	given := c.DeployID
 	c.DeployID = ServiceName(c.VM)
 	switch {
-	case given != "" && given != "-" && given != c.DeployID:
-		return fmt.Errorf("%w: deploy id %q is not %s: the VM was deployed by another driver", ErrUsage, given, c.DeployID)
+	case given != "" && given != "-" && given != c.DeployID && !domainUUID.MatchString(given):
+		return fmt.Errorf("%w: deploy id %q is not %s or a UUID: the VM was deployed by another driver", ErrUsage, given, c.DeployID)
 	case c.File.Base != "" && c.File.VM != c.VM:
 		return fmt.Errorf("%w: %s is of VM %d, but the VM's id is given as %d", ErrUsage, c.File, c.File.VM, c.VM)
 	case c.Message != nil && c.Message.VM.ID != c.VM:

@@ -104,7 +104,7 @@ func TestVMMArgumentsThatOnedNeverGives(t *testing.T) {
 		"deploy " + home + "/deployment.0 node1 42 -oProxyCommand=x", "deploy " + home + "/deployment.0 -x 42 node1",
 		"deploy " + home + "/disk.0 node1 42 node1", "deploy " + home + "/deployment.0 node1 43 node1", "deploy /etc/passwd node1 42 node1",
 		"deploy " + home + "/../42/deployment.0 node1 42 node1",
-		"cancel one-43 node1 42 node1", "cancel 4a9f7553-7c43-41c3-96dc-73ea370c3c3e node1 42 node1", "cancel one-42;id node1 42 node1",
+		"cancel one-43 node1 42 node1", "cancel 4a9f7553-7c43-41c3-96dc node1 42 node1", "cancel one-42;id node1 42 node1",
 		"cancel one-42 no/de 42 node1", "save one-42 " + home + "/disk.0 node1 42 node1", "save one-43 " + home + "/checkpoint node1 42 node1",
 		"restore " + home + "/disk.0 node1 42 node1", "restore " + home + "/checkpoint node1 one-43 42 node1", "migrate one-42 --all node1 42 node1",
 		"attach_disk one-42 " + home + " sde 4 42 node1", "attach_disk one-42 " + home + "/disk.5 ../sda 4 42 node1",
@@ -169,4 +169,11 @@ func FuzzReadVMMAction(f *testing.F) {
 		}
 		require.NotNil(t, action.VM)
 	})
+}
+
+// OpenNebula's own driver and status probe set the domain's UUID as DEPLOY_ID.
+func TestVMMAcceptsUUIDAsDeployID(t *testing.T) {
+	call, err := ParseVMM("cancel", []string{"4a9f7553-7c43-41c3-96dc-73ea370c3c3e", "node1", "42", "node1"})
+	require.NoError(t, err)
+	assert.Equal(t, "one-42", call.DeployID)
 }

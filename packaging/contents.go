@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"one-clvm/opennebula/onedconf"
 )
 
 // Package is one of the packages that the suite is installed by.
@@ -53,7 +51,7 @@ type Entry struct {
 }
 
 // Contents is what goes where: all packages of both formats, and an installation without.
-var Contents = slices.Concat(common, frontEnd, names(), node, documents(Common), documents(FrontEnd), documents(Node))
+var Contents = slices.Concat(common, frontEnd, node, documents(Common), documents(FrontEnd), documents(Node))
 
 const (
 	units   = "/usr/lib/systemd/system/"
@@ -81,28 +79,18 @@ var common = []Entry{
 
 var frontEnd = []Entry{
 	{FrontEnd, "made/remotes/**", Remotes + "/", 0o755, Plain, ""},
-	// monitord's client looks into these, too, in newer releases, and ends where one is missing.
-	{FrontEnd, "", Remotes + "/im/rhcs-probes.d/vm/snapshot", 0o755, Directory, ""},
-	{FrontEnd, "", Remotes + "/im/rhcs-probes.d/vm/execution", 0o755, Directory, ""},
 	{FrontEnd, "cxmrc/cxmrc.example", Remotes + "/etc/tm/clvm/cxmrc", 0o644, Config, ""},
 	{FrontEnd, "packaging/systemd/one-migrate-hook-reconcile.*", units, 0o644, Plain, ""},
 	{FrontEnd, "packaging/systemd/one-clvm-frontend.tmpfiles", "/usr/lib/tmpfiles.d/one-clvm-frontend.conf", 0o644, Plain, ""},
 	{FrontEnd, "packaging/systemd/one-clvm-frontend.cron", shared + "hook/one-clvm-frontend.cron", 0o644, Plain, ""},
 }
 
-// names are those under which OpenNebula looks for what it has for KVM.
-func names() []Entry {
-	var all []Entry
-	for _, n := range onedconf.Names {
-		all = append(all, Entry{FrontEnd, n.Target, path.Join(Remotes, n.Path), 0, Link, ""})
-	}
-	return all
-}
-
 // What lets somebody in, or is started by somebody else, is no configuration: it must go
 // with the package, and not stay behind it as configuration does.
 var node = []Entry{
 	{Node, "made/agent.conf", "/etc/one-clvm/agent.conf", 0o644, Config, ""},
+	// The scripts of kvm hosts test for this file to find out whether the host is a node.
+	{Node, "packaging/entrances/route", libexec + "route", 0o755, Plain, ""},
 	{Node, "sudoers.d/one-clvm", "/etc/sudoers.d/one-clvm", 0o440, Plain, ""},
 	{Node, "sudoers.d/one-clvm-vmm", "/etc/sudoers.d/one-clvm-vmm", 0o440, Plain, ""},
 	{Node, "sudoers.d/one-clvm-hook", "/etc/sudoers.d/one-clvm-hook", 0o440, Plain, ""},

@@ -15,14 +15,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"one-clvm/internal/publish"
-	"one-clvm/opennebula/onedconf"
 )
 
 func main() {
@@ -192,6 +191,11 @@ func (o options) install(ctx context.Context, r Release, words []string, out io.
 // is where this OpenNebula has the drivers' scripts. Configuration that is there is kept,
 // and the new one laid beside it.
 func install(files []Entry, destination, remotes string, out io.Writer) error {
+	if slices.ContainsFunc(files, func(f Entry) bool { return f.Package == FrontEnd }) {
+		if err := removeObsoleteProbes(filepath.Join(destination, remotes)); err != nil {
+			return err
+		}
+	}
 	for _, f := range files {
 		target := f.Target
 		if below, is := strings.CutPrefix(target, Remotes+"/"); is {
@@ -206,14 +210,21 @@ func install(files []Entry, destination, remotes string, out io.Writer) error {
 			return fmt.Errorf("install %s: %w", target, err)
 		}
 	}
-	for _, n := range onedconf.WrongNames(filepath.Join(destination, remotes)) {
-		if n.Spare {
-			if err := os.Remove(filepath.Join(destination, remotes, n.Path)); err != nil {
-				return err
-			}
+	return nil
+}
+
+// removeObsoleteProbes removes the symbolic links and probes that earlier releases installed below remotes. onecfg
+// refuses to run while a link exists there. The preinstall script of the front-end package does the same.
+func removeObsoleteProbes(remotes string) error {
+	for _, name := range []string{"im/rhcs.d", "im/rhcs-probes.d/host", "etc/im/rhcs-probes.d"} {
+		if _, err := os.Readlink(filepath.Join(remotes, name)); err != nil {
+			continue
+		}
+		if err := os.Remove(filepath.Join(remotes, name)); err != nil {
+			return err
 		}
 	}
-	return nil
+	return os.RemoveAll(filepath.Join(remotes, "im/rhcs-probes.d/vm"))
 }
 
 func installOne(f Entry, target string) error {
@@ -224,11 +235,7 @@ func installOne(f Entry, target string) error {
 		return err
 	}
 	if f.Kind == Link {
-		err := os.Remove(target)
-		if errors.Is(err, syscall.ENOTEMPTY) { // made by hand, see the packages' scripts
-			err = os.Rename(target, target+".old")
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(target); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return os.Symlink(f.Source, target)

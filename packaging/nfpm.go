@@ -82,11 +82,16 @@ func (r Release) configure(p Package, format, arch string, files []Entry) ([]byt
 			return nil, err
 		}
 	}
+	rpm := map[string]any{"buildhost": "localhost", "group": "System/Base", "summary": d.line, "compression": "gzip"}
+	if p == FrontEnd {
+		// rpm refuses to replace a symbolic link with a directory, unless the link is gone before the transaction.
+		rpm["scripts"] = map[string]string{"pretrans": called["preinstall"]}
+	}
 	return json.MarshalIndent(map[string]any{
 		"name": p, "arch": arch, "platform": "linux", "version": r.Version, "version_schema": "none", "section": "admin", "priority": "optional",
 		"maintainer": maintainer, "description": d.line + "\n" + d.more, "license": license[format], "mtime": r.Time.UTC().Format(time.RFC3339),
 		"depends": depends, "recommends": d.recommends[format], "suggests": d.suggests[format], "contents": contents, "scripts": called,
-		"rpm": map[string]string{"buildhost": "localhost", "group": "System/Base", "summary": d.line, "compression": "gzip"},
+		"rpm": rpm,
 		"deb": map[string]string{"compression": "gzip"},
 	}, "", "  ")
 }

@@ -327,24 +327,28 @@ func keptForVMs(t *testing.T, program string, args ...string) {
 	require.NoError(t, os.Remove(record))
 }
 
-// probes is what the first release lacked: people copied it from that of KVM.
-const probes = Remotes + "/etc/im/rhcs-probes.d"
+// oldLinks are the symbolic links that earlier releases had below remotes, with their targets.
+var oldLinks = map[string]string{"/im/rhcs.d": "kvm.d", "/im/rhcs-probes.d/host": "../kvm-probes.d/host", "/etc/im/rhcs-probes.d": "kvm-probes.d"}
 
-func makeByHand(t *testing.T) {
+func createOldLinks(t *testing.T) {
 	t.Helper()
-	require.NoError(t, os.RemoveAll(probes))
-	require.NoError(t, os.MkdirAll(probes, 0o755))
-	require.NoError(t, os.WriteFile(probes+"/pci.conf", []byte(mine), 0o644))
+	require.NoError(t, os.MkdirAll(Remotes+"/im/kvm.d", 0o755))
+	require.NoError(t, os.MkdirAll(Remotes+"/etc/im", 0o755))
+	for link, target := range oldLinks {
+		require.NoError(t, os.RemoveAll(Remotes+link))
+		require.NoError(t, os.Symlink(target, Remotes+link))
+	}
 }
 
-// setAside: an upgrade has what people made by hand set aside.
-func setAside(t *testing.T) {
+// checkOldLinksRemoved checks that an upgrade has removed the links, and has written nothing through them.
+func checkOldLinksRemoved(t *testing.T) {
 	t.Helper()
-	target, err := os.Readlink(probes)
-	require.NoError(t, err)
-	assert.Equal(t, "kvm-probes.d", target)
-	assert.Equal(t, mine, textOf(t, probes+".old/pci.conf"))
-	require.NoError(t, os.RemoveAll(probes+".old"))
+	for link := range oldLinks {
+		_, err := os.Readlink(Remotes + link)
+		require.Error(t, err, link)
+	}
+	assert.FileExists(t, Remotes+"/im/rhcs.d/one-clvm_control.sh")
+	require.NoError(t, os.Remove(Remotes+"/im/kvm.d"), "the directory must be empty")
 }
 
 // former is a file that the packages had and have no more.
@@ -361,7 +365,7 @@ func TestDpkg(t *testing.T) {
 	dpkg(append([]string{"-i"}, old.all(old.deb)...)...)
 	assert.FileExists(t, former)
 	enableUnits(t)
-	makeByHand(t)
+	createOldLinks(t)
 	require.NoError(t, os.WriteFile(agentConf, []byte(mine), 0o644))
 	require.NoError(t, os.WriteFile("/var/spool/one-clvm/event", nil, 0o600))
 
@@ -370,7 +374,7 @@ func TestDpkg(t *testing.T) {
 	assert.Equal(t, mine, textOf(t, agentConf), "the administrator's stays")
 	isNew(t, Remotes+"/etc/tm/clvm/cxmrc", "../cxmrc/cxmrc.example")
 	assert.NoFileExists(t, former)
-	setAside(t)
+	checkOldLinksRemoved(t)
 	assert.Len(t, enabled(t), 3, "an upgrade stops nothing")
 	assert.FileExists(t, "/var/spool/one-clvm/event")
 
@@ -394,22 +398,24 @@ func TestRpm(t *testing.T) {
 	for _, dir := range []string{
 		"/usr/libexec", "/usr/share/licenses", "/usr/share/selinux/packages", "/usr/share/polkit-1/rules.d", "/usr/share/zsh/site-functions", "/usr/share/bash-completion/completions",
 		"/usr/share/fish/vendor_completions.d", Remotes + "/tm", Remotes + "/datastore", Remotes + "/vmm", Remotes + "/im", Remotes + "/etc/tm", Remotes + "/etc/im",
+		Remotes + "/im/kvm-probes.d/vm/status", Remotes + "/im/kvm-probes.d/vm/monitor",
 	} {
 		require.NoError(t, os.MkdirAll(dir, 0o755))
 	}
 	before := everything(t)
 	rpm(append([]string{"-i"}, old.all(old.rpm)...)...)
 	enableUnits(t)
-	makeByHand(t)
+	createOldLinks(t)
 	require.NoError(t, os.WriteFile(agentConf, []byte(mine), 0o644))
 
+	rpm(append([]string{"-U", "--test"}, now.all(now.rpm)...)...) // as dnf does first
 	rpm(append([]string{"-U"}, now.all(now.rpm)...)...)
 	usable(t)
 	assert.Equal(t, mine, textOf(t, agentConf), "the administrator's stays")
 	isNew(t, agentConf+".rpmnew", "../cxmrc/agent.conf.example")
 	isNew(t, Remotes+"/etc/tm/clvm/cxmrc", "../cxmrc/cxmrc.example")
 	assert.NoFileExists(t, former)
-	setAside(t)
+	checkOldLinksRemoved(t)
 	assert.Len(t, enabled(t), 3, "an upgrade stops nothing")
 	require.NoError(t, os.Rename(agentConf+".rpmnew", agentConf))
 

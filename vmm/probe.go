@@ -63,7 +63,7 @@ func (d *Driver) Monitor(ctx context.Context, probe Probe) error {
 	if survey.Clustered {
 		missing = "UNKNOWN" // the cluster may have it on another node, or be about to start it
 	}
-	_, err = io.WriteString(d.Stdout, d.status(survey.here(), missing))
+	_, err = io.WriteString(d.Stdout, d.status(survey.here(), nil, missing))
 	return err
 }
 
@@ -79,7 +79,10 @@ const syncTime = 3 * time.Minute
 
 // status is what oned does not know yet. The probe is called every 5 s, and for each VM that is named oned writes a
 // line of its log and, since 6.6, a record, which under its own HA goes to all front-ends.
-func (d *Driver) status(sights []opennebula.VMSight, missing string) string {
+//
+// The VMs in stopped are reported once after each full report. Within a full report, oned would list a stopped VM
+// that has left the host as a zombie.
+func (d *Driver) status(sights, stopped []opennebula.VMSight, missing string) string {
 	if d.StatusDir == "" {
 		return opennebula.StatusProbe(sights, missing)
 	}
@@ -88,6 +91,9 @@ func (d *Driver) status(sights []opennebula.VMSight, missing string) string {
 	now := time.Now()
 	maps.DeleteFunc(clients, func(_ int, t told) bool { return now.Sub(t.At).Abs() >= syncTime })
 	before, known := clients[d.Client]
+	if known {
+		sights = slices.Concat(sights, stopped)
+	}
 	after, changed := before.news(sights, missing)
 	answer := opennebula.StatusChanges(changed)
 	if !known {

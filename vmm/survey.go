@@ -29,6 +29,9 @@ type Sight struct {
 	Here    bool             `json:"here"` // it is this node's to tell
 	CPU     float64          `json:"cpu"`  // percent of one processor; below 0 unknown
 	Figures *cluster.Figures `json:"figures,omitempty"`
+
+	Resource bool `json:"resource,omitempty"` // the VM is a resource of the cluster
+	Busy     bool `json:"busy,omitempty"`     // a driver action on the VM is in progress or has just ended
 }
 
 // lately is how long after a verb nothing is concluded from what is seen of its VM: oned may not
@@ -81,6 +84,7 @@ func (a *Agent) survey(ctx context.Context, q Request, log func(string, ...any))
 			d.State = cluster.Absent
 		}
 		sight := Sight{VM: vm, CPU: -1, Figures: d.Figures}
+		_, sight.Resource = services[name]
 		state := cluster.State{Domain: d.State}
 		if clustered {
 			state = seen.Of(services[name], d.State)
@@ -128,7 +132,7 @@ func (a *Agent) addBusy(s *Survey, began time.Time) error {
 			i = len(s.VMs)
 			s.VMs = append(s.VMs, Sight{VM: lock.VM, CPU: -1})
 		}
-		s.VMs[i].Report, s.VMs[i].Here = cluster.ReportUnknown, true
+		s.VMs[i].Report, s.VMs[i].Here, s.VMs[i].Busy = cluster.ReportUnknown, true, true
 	}
 	return nil
 }

@@ -433,7 +433,7 @@ func TestPollOfAGuestThatEnded(t *testing.T) {
 	delete(n.tools.Node("node1").Domains, web)
 	got := n.survey(t)
 	assert.True(t, got.Clustered)
-	assert.Equal(t, []Sight{{VM: 42, Report: cluster.ReportOff, Here: true, CPU: -1}}, got.VMs)
+	assert.Equal(t, []Sight{{VM: 42, Report: cluster.ReportOff, Here: true, CPU: -1, Resource: true}}, got.VMs)
 	n.tools.State = "recovery"
 	assert.False(t, n.survey(t).VMs[0].Here)
 	n.tools.State = "normal"

@@ -84,11 +84,11 @@ func (s *State) judgeMachine(id int, nodes []*Node) (Finding, bool) {
 // judgeService: where there is a cluster manager, it has to have the machine, or nobody
 // starts it again when its node dies.
 func (s *State) judgeService(vm opennebula.VM, at *Node) (Finding, bool) {
-	if last := vm.Last(); last != nil && last.VMMAD != "" && last.VMMAD != onedconf.ClusterDriver {
+	service, owned := s.service(vm.ID, at)
+	if last := vm.Last(); !owned && last != nil && last.VMMAD != "" && last.VMMAD != onedconf.ClusterDriver {
 		return Finding{}, false // OpenNebula's own driver has it, and its own hook starts it elsewhere
 	}
 	f := Finding{Kind: Unowned, Object: fmt.Sprintf("VM %d", vm.ID), Repair: fmt.Sprintf("deploy it again: onevm poweroff %d, onevm resume %d", vm.ID, vm.ID)}
-	service, owned := s.service(vm.ID, at)
 	switch {
 	case !owned && at.Report.Audit.Services == nil:
 		return f, false // nobody says that this node has a cluster manager

@@ -5,6 +5,7 @@ func Checks() []Check {
 	return []Check{
 		{"oned", "oned answers.", onedAnswers, nobody},
 		{"oned.conf", "oned knows the drivers, and how they work.", onedConf, oned},
+		{"hosts", "VMs on cluster nodes become cluster resources, and Sunstone can operate them.", checkHosts, oned},
 		{"images", "oned has images in the form that their disks are made of.", images, oned},
 		{"scheduler", "The scheduler selects only system datastores that support a VM's images.", checkScheduler, oned},
 		{"host hook", "The cluster alone recovers VMs: a hook of OpenNebula for lost hosts would start them a second time.", hostHooks, nodes | oned},

@@ -32,9 +32,10 @@ const daemonConf = `<OPENNEBULA_CONFIGURATION>
 <TM_MAD_CONF><NAME>clvm</NAME><SHARED>YES</SHARED><LN_TARGET>SYSTEM</LN_TARGET><CLONE_TARGET>SYSTEM</CLONE_TARGET><DRIVER>raw</DRIVER></TM_MAD_CONF>
 <INHERIT_DATASTORE_ATTR>DISK_TYPE</INHERIT_DATASTORE_ATTR><INHERIT_DATASTORE_ATTR>ALLOW_ORPHANS</INHERIT_DATASTORE_ATTR><INHERIT_DATASTORE_ATTR>PERSISTENT_SNAPSHOTS</INHERIT_DATASTORE_ATTR>
 <VM_MAD><NAME><![CDATA[rhcs]]></NAME><SUNSTONE_NAME>cluster</SUNSTONE_NAME><ARGUMENTS><![CDATA[-t 15 -r 0 -p rhcs]]></ARGUMENTS><LIVE_RESIZE>yes</LIVE_RESIZE></VM_MAD>
+<VM_MAD><NAME>kvm</NAME><ARGUMENTS>-l migrate=migrate_frontend -t 15 -r 0 one-clvm -p</ARGUMENTS></VM_MAD>
 </OPENNEBULA_CONFIGURATION>`
 
-const setupFrontEnd = "/usr/libexec/one-clvm/tm-clvm setup frontend --yes && systemctl restart opennebula"
+const setupFrontEnd = "/usr/libexec/one-clvm/tm-clvm setup frontend --yes --run && systemctl restart opennebula"
 
 // onSAN is in the template of a datastore whose images are volumes.
 var onSAN = map[string]string{"LN_TARGET": "NONE", "CLONE_TARGET": "SELF", "DISK_TYPE": "BLOCK", "PERSISTENT_SNAPSHOTS": "YES"}
@@ -85,7 +86,7 @@ func healthy(t *testing.T) *View {
 			OpenNebula: opennebula.Version{Major: 7, Minor: 4}, Installed: func(name string) bool { return name == "qemu-img" },
 			Trials: []Trial{{Drill: drillNetwork, Node: "node2", At: time.Unix(1_790_000_000, 0).UTC()}}},
 		Oned: Oned{
-			Hosts:      []opennebula.Host{{ID: 0, Name: "node1", MemUsage: 512, VMMAD: "rhcs"}, {ID: 1, Name: "node2", VMMAD: "rhcs"}},
+			Hosts:      []opennebula.Host{{ID: 0, Name: "node1", MemUsage: 512, VMMAD: "kvm"}, {ID: 1, Name: "node2", VMMAD: "kvm"}},
 			VMs:        []opennebula.VM{vm(42, opennebula.StateActive, "node1")},
 			Datastores: []opennebula.Datastore{{ID: 0, TMMAD: "clvm", Type: opennebula.DatastoreSystem, BasePath: "/var/lib/one/datastores/0", Template: map[string]string{"DISK_TYPE": "BLOCK"}}},
 			Hooks:      []opennebula.Hook{{ID: 1, Name: "mail", Resource: "HOST", State: "DISABLED"}},
@@ -212,23 +213,11 @@ func TestStandby(t *testing.T) {
 	assert.True(t, Clean(found), "%+v", found)
 }
 
-// A host asks by probes that look their configuration up under the driver's name.
-func TestMissingName(t *testing.T) {
-	v := healthy(t)
-	v.FrontEnd.Remotes = t.TempDir()
-	for _, dir := range []string{"im/kvm.d", "im/rhcs.d", "etc/im/kvm-probes.d"} {
-		require.NoError(t, os.MkdirAll(v.FrontEnd.Remotes+"/"+dir, 0o755))
-	}
-	found := slices.DeleteFunc(Run(v), func(f Finding) bool { return f.Severity == OK })
-	require.Len(t, found, 1)
-	assert.Contains(t, found[0].Text, "/etc/im/rhcs-probes.d is missing")
-	assert.Equal(t, "/usr/libexec/one-clvm/tm-clvm setup frontend --yes", found[0].Fix.Command)
-}
-
 // An upgrade of an old OpenNebula puts its own poll.sh in the place of the suite's.
 func TestPollOfAnOldOpenNebula(t *testing.T) {
 	v := healthy(t)
 	v.FrontEnd.Remotes, v.FrontEnd.OpenNebula = t.TempDir(), opennebula.Version{Major: 5, Minor: 10}
+	v.Oned.Hosts[0].VMMAD = "rhcs"
 	kvm, own := v.FrontEnd.Remotes+"/im/kvm-probes.d", v.FrontEnd.Remotes+"/im/rhcs-probes.d"
 	for _, dir := range []string{kvm, own} {
 		require.NoError(t, os.MkdirAll(dir, 0o755))

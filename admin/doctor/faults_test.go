@@ -54,9 +54,11 @@ var faults = []struct {
 		v.Oned.Datastores = append(v.Oned.Datastores, opennebula.Datastore{ID: 1, DSMAD: "clvm", TMMAD: "clvm", Template: onSAN})
 	}, "oned.conf", "", Fail, "no DS_MAD_CONF", "", setupFrontEnd},
 	{"VMs of a host wait for each other", func(v *View, _, _ *facts.Facts) {
+		v.Oned.Hosts = append(v.Oned.Hosts, opennebula.Host{ID: 2, Name: "node3", VMMAD: "rhcs"})
 		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "-p rhcs", "rhcs", 1))))
 	}, "oned.conf", "", Fail, "VM_MAD rhcs has no -p", "", setupFrontEnd},
 	{"no VM is resized while it runs", func(v *View, _, _ *facts.Facts) {
+		v.Oned.Hosts = append(v.Oned.Hosts, opennebula.Host{ID: 2, Name: "node3", VMMAD: "rhcs"})
 		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "<LIVE_RESIZE>yes</LIVE_RESIZE>", "", 1))))
 	}, "oned.conf", "", Fail, "VM_MAD rhcs has no LIVE_RESIZE", "", setupFrontEnd},
 	{"volatile disks are files", func(v *View, _, _ *facts.Facts) {
@@ -81,8 +83,8 @@ var faults = []struct {
 		addStockDatastores(v, map[string]string{"COMPATIBLE_SYS_DS": "7"})
 	}, "scheduler", "", Warn, "lists no system datastore", "", updateCommand(1, `COMPATIBLE_SYS_DS="100, 101, -1"`)},
 	{"images of before", func(v *View, _, _ *facts.Facts) {
-		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "</OPEN", "<VM_MAD><NAME>kvm</NAME></VM_MAD></OPEN", 1))))
-		v.Oned.Hosts = append(v.Oned.Hosts, opennebula.Host{ID: 2, Name: "node3", VMMAD: "kvm"})
+		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "</OPEN", "<VM_MAD><NAME>qemu</NAME></VM_MAD></OPEN", 1))))
+		v.Oned.Hosts = append(v.Oned.Hosts, opennebula.Host{ID: 2, Name: "node3", VMMAD: "qemu"})
 		v.Oned.Datastores = append(v.Oned.Datastores, opennebula.Datastore{ID: 1, DSMAD: "fs", TMMAD: "clvm", Template: imageFiles}, opennebula.Datastore{ID: 2, DSMAD: "fs", TMMAD: "ssh"})
 		v.Oned.Images = []opennebula.Image{{ID: 7, DatastoreID: 1}, {ID: 8, DatastoreID: 1}, {ID: 9, DatastoreID: 1, Type: opennebula.ImageKernel}, {ID: 10, DatastoreID: 2}, {ID: 11, DatastoreID: 1, Source: "/srv/iso/a.iso"}}
 		v.Oned.Files.Images = map[int]bool{7: true, 9: true, 10: true, 11: true}
@@ -300,14 +302,9 @@ var faults = []struct {
 		v.Oned.Datastores = append(v.Oned.Datastores, opennebula.Datastore{ID: 1, DSMAD: "fs", TMMAD: "clvm", Template: map[string]string{"LN_TARGET": "NONE", "CLONE_TARGET": "SYSTEM", "DISK_TYPE": "BLOCK"}})
 	}, "oned.conf", "", Warn, `datastore 1 needs LN_TARGET="SYSTEM", PERSISTENT_SNAPSHOTS="NO" in its template`, "", setupFrontEnd},
 	{"no VM_MAD", func(v *View, _, _ *facts.Facts) {
-		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "[rhcs]", "[kvm]", 1))))
+		v.Oned.Hosts = append(v.Oned.Hosts, opennebula.Host{ID: 2, Name: "node3", VMMAD: "rhcs"})
+		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "[rhcs]", "[lxc]", 1))))
 	}, "oned.conf", "", Fail, "no VM_MAD rhcs", "", setupFrontEnd},
-	{"Pacemaker, and VMs of libvirt alone", func(v *View, one, _ *facts.Facts) {
-		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "</OPEN", "<VM_MAD><NAME>kvm</NAME></VM_MAD></OPEN", 1))))
-		v.Oned.Hosts[0].VMMAD = "kvm"
-		one.Hook = &facts.Reach{}
-		one.Pacemaker = &facts.Pacemaker{Quorate: true, Stonith: true, NoQuorumPolicy: "freeze", Fencing: []string{"f"}, Nodes: map[string]bool{"node1": true, "node2": true}}
-	}, "oned.conf", "node1", Warn, "are kvm's", "", "onehost delete node1 && onehost create node1 -i rhcs -v rhcs"},
 	{"no qemu-img", func(v *View, _, _ *facts.Facts) {
 		v.Oned.Daemon = must(opennebula.ParseDaemonConfig(strings.NewReader(strings.Replace(daemonConf, "</OPEN", "<DS_MAD_CONF><NAME>clvm</NAME></DS_MAD_CONF></OPEN", 1))))
 		v.Oned.Datastores = append(v.Oned.Datastores, opennebula.Datastore{ID: 1, DSMAD: "clvm", TMMAD: "clvm", Template: onSAN})

@@ -6,21 +6,18 @@ import (
 
 	"one-clvm/agent/facts"
 	"one-clvm/opennebula"
-	"one-clvm/opennebula/onedconf"
 )
 
-// usesOwnVMM reports whether vmm-rhcs runs the VMs of a host. OpenNebula's own driver does not use MIGRATION_URI.
-func (v *View) usesOwnVMM(h opennebula.Host) bool { return h.VMMAD == onedconf.ClusterDriver }
-
-// listPeers returns the hosts to which OpenNebula can migrate a node's VMs with vmm-rhcs.
+// listPeers returns the hosts to which OpenNebula can migrate a node's VMs with vmm-rhcs. OpenNebula's own
+// driver does not use MIGRATION_URI.
 func (v *View) listPeers(node string) []string {
 	self := v.host(node)
-	if !v.usesOwnVMM(self) {
+	if !v.usesClusterDriver(self) {
 		return nil
 	}
 	var peers []string
 	for _, h := range v.Oned.Hosts {
-		if h.Name != node && h.ClusterID == self.ClusterID && v.usesOwnVMM(h) && !h.SetAside() && opennebula.CheckHost(h.Name) == nil {
+		if h.Name != node && h.ClusterID == self.ClusterID && v.usesClusterDriver(h) && !h.SetAside() && opennebula.CheckHost(h.Name) == nil {
 			peers = append(peers, h.Name)
 		}
 	}
@@ -31,7 +28,7 @@ func (v *View) listPeers(node string) []string {
 func checkMigration(j *judge) {
 	tested := 0
 	j.each(func(n Node, f *facts.Facts) {
-		if !j.usesOwnVMM(j.host(n.Name)) {
+		if !j.usesClusterDriver(j.host(n.Name)) {
 			return
 		}
 		var unreachable []facts.Reach

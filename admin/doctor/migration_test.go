@@ -43,4 +43,12 @@ func TestListPeers(t *testing.T) {
 	assert.Equal(t, []string{"node2"}, v.listPeers("node1"))
 	assert.Empty(t, v.listPeers("containers"))
 	assert.Empty(t, v.listPeers("unregistered"))
+
+	stock := opennebula.Datastore{ID: 5, TMMAD: "clvm", Type: opennebula.DatastoreSystem, Template: map[string]string{"VMM_DRIVER": "kvm"}}
+	v.Oned.Datastores = append(v.Oned.Datastores, stock)
+	assert.Equal(t, []string{"node2"}, v.listPeers("node1"), "one of two datastores uses the cluster driver")
+	v.Oned.Datastores = []opennebula.Datastore{stock}
+	assert.Empty(t, v.listPeers("node1"), "OpenNebula's own driver migrates all VMs")
+	v.Oned.Hosts[0].VMMAD, v.Oned.Hosts[1].VMMAD = "rhcs", "rhcs"
+	assert.Equal(t, []string{"node2"}, v.listPeers("node1"), "rhcs hosts ignore VMM_DRIVER")
 }

@@ -77,7 +77,7 @@ const installPackages = "install the front-end's version of one-clvm-common and 
 // sudoRule: what is there is as it was shipped, and what the node's part in it needs is there.
 func sudoRule(j *judge, n Node, f *facts.Facts) {
 	rule(j, n, f, "sudoers", true, "another rule lets oneadmin start the agent, perhaps a wider one")
-	rule(j, n, f, "sudoers-vmm", j.host(n.Name).VMMAD == onedconf.ClusterDriver, "oneadmin cannot start the VMM driver's end there: no VM is deployed, migrated or stopped")
+	rule(j, n, f, "sudoers-vmm", j.usesClusterDriver(j.host(n.Name)), "oneadmin cannot start the VMM driver's end there: no VM is deployed, migrated or stopped")
 	rule(j, n, f, "sudoers-hook", f.Hook != nil, "the front-end cannot ask where VMs are")
 }
 

@@ -105,7 +105,7 @@ func onedConf(j *judge) {
 		j.ok("not told by this version of oned")
 		return
 	}
-	set := fix("", "%s setup frontend --yes && systemctl restart opennebula", j.FrontEnd.Program)
+	set := fix("", "%s setup frontend --yes --run && systemctl restart opennebula", j.FrontEnd.Program)
 	w := onedconf.Wiring{Release: j.FrontEnd.OpenNebula}
 	for _, ds := range w.DriverAttributes(j.Oned.Datastores, j.Oned.Files) {
 		without := "oned counts its disks where they take no space, forgets their snapshots, or lists some that are gone"
@@ -124,38 +124,20 @@ func onedConf(j *judge) {
 	for _, gap := range w.Gaps(j.Oned.Daemon) {
 		j.fail("", set, "%s", gap.Problem)
 	}
-	for _, name := range onedconf.WrongNames(j.FrontEnd.Remotes) {
-		j.fail("", fix("", "%s setup frontend --yes", j.FrontEnd.Program), "%s", name.Problem)
-	}
 	if w.Clusters && !w.Release.AtLeast(5, 12, 0) && onedconf.ForeignPoll(j.FrontEnd.Remotes) {
-		j.fail("", fix("", "ln -sf ../rhcs-probes.d/poll.sh %s/im/kvm-probes.d/poll.sh && runuser -u oneadmin -- onehost sync --force", j.FrontEnd.Remotes),
+		j.fail("", fix("", "cp -p --remove-destination %s/im/rhcs-probes.d/poll.sh %[1]s/im/kvm-probes.d/poll.sh && runuser -u oneadmin -- onehost sync --force", j.FrontEnd.Remotes),
 			"hosts are asked for VMs by OpenNebula's own poll.sh, which an upgrade brings back: a VM that the cluster or a verb just works on would be POWEROFF")
 	}
 	vmDrivers(j)
 }
 
-// createHost is the command that makes a node a host. Since 5.12 the suite's own probes ask those of
-// a cluster; before, kvm's do, by the driver's poll.
-func (v *View) createHost(node, vmm string) string {
-	im := "kvm"
-	if vmm == onedconf.ClusterDriver && v.FrontEnd.OpenNebula.AtLeast(5, 12, 0) {
-		im = vmm
-	}
-	return fmt.Sprintf("onehost create %s -i %s -v %s", node, im, vmm)
-}
-
-// vmDrivers: the driver of each host's VMs must be known to oned, and be ours where
-// Pacemaker is to keep VMs running.
+// vmDrivers: the driver of each host's VMs must be known to oned.
 func vmDrivers(j *judge) {
 	const clusterVMM = onedconf.ClusterDriver
 	for _, h := range j.Oned.Hosts {
 		name := h.VMMAD
 		if _, there := j.Oned.Daemon.Driver("VM_MAD", name); name != "" && name != clusterVMM && !there && j.first(name) { // that of the cluster is one of the gaps
 			j.fail("", fix("", "grep -n VM_MAD /etc/one/oned.conf"), "oned.conf has no VM_MAD %s, which host %s uses: no VM is started there", name, h.Name)
-		}
-		f := j.factsOf(h.Name)
-		if f != nil && f.Pacemaker != nil && name != "" && name != clusterVMM {
-			j.warn(h.Name, fix("", "onehost delete %s && %s", h.Name, j.createHost(h.Name, clusterVMM)), "it runs Pacemaker, and its VMs are %s's: the cluster does not start them on another node. The command wants the host without VMs", name)
 		}
 	}
 }
@@ -178,7 +160,7 @@ func images(j *judge) {
 		}
 	}
 	// The VMM driver for clusters makes block devices of them itself; onedb can do that since 5.4.
-	plain := slices.ContainsFunc(j.Oned.Hosts, func(h opennebula.Host) bool { return h.VMMAD != onedconf.ClusterDriver })
+	plain := slices.ContainsFunc(j.Oned.Hosts, j.usesStockDriver)
 	if len(files) > 0 && plain && j.FrontEnd.OpenNebula.AtLeast(5, 4, 0) {
 		j.warn("", fix("", "for id in %s; do runuser -u oneadmin -- onedb change-body image --id $id /IMAGE/DISK_TYPE 2; done", strings.Join(files, " ")),
 			"images registered before their datastore had TM_MAD=%s: %s. Their disks are files to libvirt, and QEMU 6 and newer do not start a VM with one; VMs that there are keep theirs", onedconf.StorageDriver, strings.Join(files, ", "))

@@ -176,6 +176,9 @@ func (r *Recoverer) look(vm *opennebula.VM, said *seen) Stuck {
 		return s
 	}
 	s.Host, s.Driver = last.Hostname, last.VMMAD
+	if onedconf.UsesClusterDriver(vm, r.Version) {
+		s.Driver = onedconf.ClusterDriver
+	}
 	if before := vm.Previous(); before != nil {
 		s.Previous = before.Hostname
 	}

@@ -13,12 +13,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/pmezard/go-difflib/difflib"
 
 	"one-clvm/internal/failpoint"
 	"one-clvm/internal/publish"
-	"one-clvm/opennebula/onedconf"
 )
 
 // Change is one file as it is and as it must be.
@@ -29,7 +27,7 @@ type Change struct {
 	Mode          fs.FileMode // of a new file, or of one whose mode is wrong; 0: as it was
 	Why           []string
 	Then          string // a command that makes it count; "" without one
-	Link          bool   // a symbolic link: Before and After are where it leads to, "" is none
+	generated     bool   // setup owns the file, so Make keeps no backup
 	// verify refuses a content that would do harm; nil: any goes.
 	verify func(ctx context.Context, content string) error
 }
@@ -70,9 +68,6 @@ func changes(looks ...func() (Change, error)) ([]Change, error) {
 
 // Diff is the change in the unified format.
 func (c Change) Diff() string {
-	if c.Link {
-		return c.linkDiff()
-	}
 	from := c.Path
 	if c.Missing {
 		from = "/dev/null"
@@ -108,9 +103,6 @@ func lines(text string) []string {
 //
 // Done again, it is planned again: what is there already is not done.
 func (c Change) Make(ctx context.Context, now time.Time) (backup string, err error) {
-	if c.Link {
-		return "", c.makeLink()
-	}
 	if c.verify != nil {
 		if err := c.verify(ctx, c.After); err != nil {
 			return "", err
@@ -124,7 +116,7 @@ func (c Change) Make(ctx context.Context, now time.Time) (backup string, err err
 		return "", fmt.Errorf("%s: %w", c.Path, ErrChanged)
 	}
 	mode, uid, gid := c.Mode, os.Geteuid(), os.Getegid()
-	if c.Missing {
+	if c.Missing || c.generated {
 		if err := os.MkdirAll(filepath.Dir(c.Path), 0o755); err != nil {
 			return "", err
 		}
@@ -163,47 +155,4 @@ func write(path, content string, mode fs.FileMode, uid, gid int) error {
 		}
 		return err
 	})
-}
-
-// names are those that OpenNebula makes of the cluster driver's.
-func (f FrontEnd) names() []Change {
-	if f.Remotes == "" {
-		return nil
-	}
-	var all []Change
-	for _, n := range onedconf.WrongNames(f.Remotes) {
-		c := Change{Path: filepath.Join(f.Remotes, n.Path), Why: []string{n.Problem}, After: n.Target, Link: true}
-		if n.Spare {
-			c.Before, c.After = n.Target, ""
-		}
-		all = append(all, c)
-	}
-	return all
-}
-
-// linkDiff is the change of a symbolic link, as a person would type it.
-func (c Change) linkDiff() string {
-	if c.After == "" {
-		return "rm " + c.Path + "\n"
-	}
-	return fmt.Sprintf("ln -sfn %s %s\n", c.After, c.Path)
-}
-
-// Done says what has become of the file.
-func (c Change) Done() string {
-	if c.Link && c.After == "" {
-		return "removed"
-	}
-	return "written"
-}
-
-// makeLink makes or removes a symbolic link, which is one step.
-func (c Change) makeLink() error {
-	if c.After == "" {
-		return os.Remove(c.Path)
-	}
-	if err := os.MkdirAll(filepath.Dir(c.Path), 0o755); err != nil {
-		return err
-	}
-	return renameio.Symlink(c.After, c.Path)
 }

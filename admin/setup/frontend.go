@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"one-clvm/internal/assignment"
@@ -22,7 +23,28 @@ type FrontEnd struct {
 // Changes are those that its files need; none where nothing is missing.
 func (f FrontEnd) Changes() ([]Change, error) {
 	files, err := changes(f.onedConf, f.monitor, f.snapshots, f.xen, f.hook)
-	return append(files, f.names()...), err
+	if err != nil {
+		return nil, err
+	}
+	scripts, err := f.planHostScripts()
+	return append(scripts, files...), err // The hosts get the scripts before oned restarts and uses them.
+}
+
+// PlanRemoval returns the change that makes kvm hosts independent of the package one-clvm-frontend.
+func (f FrontEnd) PlanRemoval() ([]Change, error) {
+	return changes(func() (Change, error) {
+		c, err := read(f.OnedConf)
+		if err != nil || c.Missing {
+			return Change{}, err
+		}
+		return c.edited(func(conf *onedconf.File) (*onedconf.File, []string, error) {
+			if !onedconf.IsRouted(conf.Config()) {
+				return conf, nil, nil
+			}
+			after, err := onedconf.RestoreStockDriver(conf)
+			return after, []string{"VM_MAD kvm uses the scripts of one-clvm"}, err
+		})
+	})
 }
 
 const restart = "systemctl restart opennebula"
@@ -49,7 +71,7 @@ func (f FrontEnd) onedConf() (Change, error) {
 		return c, fmt.Errorf("%s: there is no such file: is OpenNebula installed here? --oned-conf names another one", f.OnedConf)
 	}
 	return c.edited(func(conf *onedconf.File) (*onedconf.File, []string, error) {
-		after, gaps, err := f.Wiring.Edit(conf)
+		after, gaps, err := f.completeWiring().Edit(conf)
 		var why []string
 		for _, gap := range gaps {
 			why = append(why, gap.Problem)
@@ -132,6 +154,9 @@ func (f FrontEnd) hook() (Change, error) {
 type Records interface {
 	Datastores(ctx context.Context) ([]opennebula.Datastore, error)
 	Files(ctx context.Context) (opennebula.Files, error)
+	Hosts(ctx context.Context) ([]opennebula.Host, error)
+	VMs(ctx context.Context) ([]opennebula.VM, error)
+	DaemonConfig(ctx context.Context) (*opennebula.DaemonConfig, error)
 	UpdateDatastore(ctx context.Context, id int, attributes []opennebula.Attribute) error
 }
 
@@ -145,5 +170,28 @@ func (f FrontEnd) Datastores(ctx context.Context, records Records) ([]onedconf.D
 	if err != nil {
 		return nil, err
 	}
-	return f.Wiring.Datastores(all, files), nil
+	stock, err := f.findStockDatastores(ctx, records, all)
+	return append(f.Wiring.Datastores(all, files), stock...), err
+}
+
+// findStockDatastores returns the datastores whose VMs must keep OpenNebula's own driver when this run changes the
+// VM_MAD kvm.
+func (f FrontEnd) findStockDatastores(ctx context.Context, records Records, all []opennebula.Datastore) ([]onedconf.Datastore, error) {
+	isOurs := func(ds opennebula.Datastore) bool { return ds.IsSystem() && ds.TMMAD == onedconf.StorageDriver }
+	if !f.completeWiring().KVMHosts || !onedconf.SupportsRouting(f.Wiring.Release) || !slices.ContainsFunc(all, isOurs) {
+		return nil, nil
+	}
+	running, err := records.DaemonConfig(ctx)
+	if err != nil || onedconf.IsRouted(running) || !onedconf.CanRoute(running) {
+		return nil, err
+	}
+	// An upgrade of OpenNebula may have restored the VM_MAD kvm of an installation that uses the cluster driver.
+	vms, err := records.VMs(ctx)
+	if err != nil || slices.ContainsFunc(vms, func(vm opennebula.VM) bool {
+		return onedconf.UsesClusterDriver(&vm, f.Wiring.Release) && vm.Last().VMMAD == onedconf.StockDriver
+	}) {
+		return nil, err
+	}
+	hosts, err := records.Hosts(ctx)
+	return onedconf.FindStockDatastores(all, hosts), err
 }

@@ -114,27 +114,6 @@ func TestMonitor(t *testing.T) {
 	}
 }
 
-// A probe finds its configuration under the driver's name, whatever release brought it; a name that
-// leads nowhere goes.
-func TestNames(t *testing.T) {
-	f := frontEnd(t, "7.4.golden", seven)
-	f.Remotes = t.TempDir()
-	probes := filepath.Join(f.Remotes, "im/rhcs-probes.d")
-	put(t, filepath.Join(f.Remotes, "im/kvm.d/monitord-client.rb"), "", 0o755)
-	put(t, filepath.Join(f.Remotes, "etc/im/kvm-probes.d/pci.conf"), ":filter: '0:0'\n", 0o644)
-	require.NoError(t, os.MkdirAll(probes, 0o755))
-	require.NoError(t, os.Symlink("../kvm-probes.d/host", filepath.Join(probes, "host")))
-	changes := f.names()
-	require.Len(t, changes, 3)
-	assert.Equal(t, "ln -sfn kvm.d "+f.Remotes+"/im/rhcs.d\n", changes[0].Diff())
-	assert.Equal(t, "rm "+probes+"/host\n", changes[1].Diff())
-	makeAll(t, changes)
-	assert.Equal(t, ":filter: '0:0'\n", get(t, filepath.Join(f.Remotes, "etc/im/rhcs-probes.d/pci.conf")))
-	_, err := os.Lstat(filepath.Join(probes, "host"))
-	require.ErrorIs(t, err, fs.ErrNotExist)
-	assert.Empty(t, f.names())
-}
-
 func TestOldFrontEnd(t *testing.T) {
 	f := frontEnd(t, "3.8.conf", three)
 	f.Wiring.Xen = true
@@ -189,8 +168,19 @@ func TestLinkedFile(t *testing.T) {
 
 // records are an oned with datastores.
 type records struct {
-	all []opennebula.Datastore
-	err error
+	all   []opennebula.Datastore
+	hosts []opennebula.Host
+	vms   []opennebula.VM
+	conf  *opennebula.DaemonConfig
+	err   error
+}
+
+func (r *records) Hosts(context.Context) ([]opennebula.Host, error) { return r.hosts, r.err }
+
+func (r *records) VMs(context.Context) ([]opennebula.VM, error) { return r.vms, r.err }
+
+func (r *records) DaemonConfig(context.Context) (*opennebula.DaemonConfig, error) {
+	return r.conf, r.err
 }
 
 func (r *records) Datastores(context.Context) ([]opennebula.Datastore, error) { return r.all, r.err }

@@ -20,6 +20,8 @@ import (
 type Then struct {
 	File   string
 	Runner run.Runner
+	// SyncHosts runs SyncCommand. If it is nil, that command runs like any other.
+	SyncHosts func(ctx context.Context, out io.Writer) error
 }
 
 // ThenFile is their file. A machine that has started since needs none of them, and /run begins empty.
@@ -58,14 +60,24 @@ func (t Then) Keep(commands []string) error {
 func (t Then) Run(ctx context.Context, commands []string, out io.Writer) error {
 	for _, command := range commands {
 		fmt.Fprintln(out, "running:", command)
-		for part := range strings.SplitSeq(command, " && ") {
-			words := strings.Fields(part)
-			if _, err := t.Runner.Run(ctx, run.Cmd{Path: words[0], Args: words[1:]}); err != nil {
-				return fmt.Errorf("the files are changed, and what makes them count fails; the same setup tries it again: %w", err)
-			}
+		if err := t.runCommand(ctx, command, out); err != nil {
+			return fmt.Errorf("the files are changed, and what makes them count fails; the same setup tries it again: %w", err)
 		}
 	}
 	return t.Forget()
+}
+
+func (t Then) runCommand(ctx context.Context, command string, out io.Writer) error {
+	if command == SyncCommand && t.SyncHosts != nil {
+		return t.SyncHosts(ctx, out)
+	}
+	for part := range strings.SplitSeq(command, " && ") {
+		words := strings.Fields(part)
+		if _, err := t.Runner.Run(ctx, run.Cmd{Path: words[0], Args: words[1:]}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Forget removes the file.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"one-clvm/admin/setup"
 	"one-clvm/cxmrc"
+	"one-clvm/internal/clock"
 	"one-clvm/internal/command"
 	"one-clvm/internal/run"
 	"one-clvm/internal/terminal"
@@ -25,6 +27,7 @@ import (
 type setupOptions struct {
 	onedConf         string
 	dryRun, yes, xen bool
+	remove           bool
 	run              bool // what the changes ask for, too
 	groups           []string
 	site             setup.Site
@@ -67,6 +70,7 @@ plan prints all commands from bare disks to a cluster that OpenNebula runs VMs o
 	}
 	flags := c.Flags()
 	flags.StringVar(&o.onedConf, "oned-conf", "", "`FILE` instead of /etc/one/oned.conf; oned's other files are looked for beside it")
+	flags.BoolVar(&o.remove, "remove", false, "frontend: make kvm hosts use only OpenNebula's own scripts again, before one-clvm-frontend is removed")
 	flags.BoolVar(&o.xen, "xen", false, "frontend: the cluster's VMs run on Xen, not on KVM")
 	flags.StringSliceVar(&o.groups, "vg", nil, "node: its agent may touch volume groups `VG`,…; plan: the one that is made (vg-one)")
 	flags.StringSliceVar(&o.site.Nodes, "nodes", nil, "plan: the nodes `NODE`,…")
@@ -130,10 +134,26 @@ type work struct {
 }
 
 // then are the commands that changes ask for.
-var then = setup.Then{File: setup.ThenFile, Runner: run.Exec{}}
+var then = setup.Then{File: setup.ThenFile, Runner: run.Exec{}, SyncHosts: syncHosts}
+
+// syncHosts copies the drivers' scripts to the hosts.
+func syncHosts(ctx context.Context, out io.Writer) error {
+	records, err := newRecords()
+	if err != nil {
+		return err
+	}
+	return setup.HostSync{Runner: run.Exec{}, Clock: clock.Real{}, Hosts: records.Hosts}.Run(ctx, out)
+}
 
 func (o setupOptions) plan(ctx context.Context, role string) (w work, err error) {
 	if w.left, err = then.Left(); err != nil {
+		return w, err
+	}
+	if o.remove {
+		if role != roleFrontEnd {
+			return w, fmt.Errorf("%w: --remove applies only to the front-end", command.ErrUsage)
+		}
+		w.files, err = setup.FrontEnd{OnedConf: o.conf()}.PlanRemoval()
 		return w, err
 	}
 	if role == roleNode {
@@ -147,9 +167,9 @@ func (o setupOptions) plan(ctx context.Context, role string) (w work, err error)
 	w.basis = basis(release)
 	front := setup.FrontEnd{
 		OnedConf: o.conf(), HookConf: cxmrc.HookPath,
-		Wiring: onedconf.Wiring{Release: release, Stores: true, Clusters: true, Xen: o.xen, MigrateLocal: true},
+		Wiring: onedconf.Wiring{Release: release, Stores: true, Clusters: true, Xen: o.xen, MigrateLocal: true, KVMHosts: true},
 	}
-	if o.onedConf == "" { // another file may be another installation's
+	if filepath.Clean(o.conf()) == (setupOptions{}).conf() { // another file may be another installation's
 		front.Remotes = opennebula.RemotesDir()
 	}
 	if w.files, err = front.Changes(); err != nil {
@@ -218,6 +238,9 @@ func oneLine(attributes []opennebula.Attribute) string {
 // is right by itself.
 func (w work) make(ctx context.Context, io command.Stdio, andRun bool) error {
 	commands := setup.CommandsOf(w.files, w.left)
+	if w.unasked != nil {
+		commands = setup.MoveSyncLast(commands)
+	}
 	if len(commands) > 0 {
 		if err := then.Keep(commands); err != nil {
 			return err
@@ -231,7 +254,7 @@ func (w work) make(ctx context.Context, io command.Stdio, andRun bool) error {
 		if backup != "" {
 			backup = ", as it was: " + backup
 		}
-		fmt.Fprintf(io.Out, "%s is %s%s\n", c.Path, c.Done(), backup)
+		fmt.Fprintf(io.Out, "%s is written%s\n", c.Path, backup)
 	}
 	for _, ds := range w.datastores {
 		if err := w.records.UpdateDatastore(ctx, ds.ID, ds.Missing); err != nil {

@@ -39,6 +39,9 @@ func vmmrhcs(argv []string, io command.Stdio) int {
 	if len(argv) == 0 {
 		return command.Run(ctx, program(), argv, io)
 	}
+	if script, args, ok := parseRoutedCall(argv); ok {
+		return runRouted(ctx, script, args, io)
+	}
 	script, args, verb := argv[0], argv[1:], verbOf(argv[0])
 	for _, e := range entrances {
 		if strings.Fields(e.use)[0] == verb && e.takes(args) {
@@ -109,6 +112,7 @@ var entrances = []entry{
 		func(ctx context.Context, argv []string, io command.Stdio) int {
 			return runLibvirtHook(ctx, cxmrc.AgentPath, argv, io)
 		}},
+	{"choose-driver", "Prints the driver of the VM whose action data is on standard input: rhcs or kvm.", 0, 0, runChooseDriver},
 	{"networks post|clean DOMAIN", "What that hook leaves behind for network drivers.", 2, 2, runNetworks},
 	{"peer", "Serves another node's live migration; the forced SSH command of MIGRATION_KEY.", 0, 0, runPeer},
 }
@@ -119,11 +123,14 @@ func (e entry) takes(args []string) bool {
 	return !asksForHelp && len(args) >= e.least && len(args) <= e.most
 }
 
+// hostRemotes is the default directory of the drivers' scripts on a host.
+const hostRemotes = "/var/tmp/one"
+
 // remotesOf is the directory of the drivers' scripts that a script is in:
 // REMOTES/vmm/rhcs/deploy; by hand, that of a host.
 func remotesOf(script string) string {
 	if !filepath.IsAbs(script) {
-		return "/var/tmp/one"
+		return hostRemotes
 	}
 	return filepath.Join(filepath.Dir(script), "../..")
 }
@@ -136,9 +143,7 @@ func runVerb(ctx context.Context, script, verb string, argv []string, io command
 		return pollAll(ctx, remotes, io, systemLog())
 	case probe != "":
 		return runDriver(remotes, io, func(d *vmm.Driver) error {
-			if st, err := os.Stat(clientDir); err == nil && st.Sys().(*syscall.Stat_t).Uid == uint32(os.Getuid()) { //nolint:errcheck // what Linux gives
-				d.StatusDir, d.Client = clientDir, os.Getppid()
-			}
+			useClientDir(d)
 			return d.Monitor(ctx, probe)
 		})
 	case vmm.IsPollAll(verb, argv):
@@ -156,6 +161,13 @@ func runVerb(ctx context.Context, script, verb string, argv []string, io command
 
 // clientDir is made by OpenNebula's client on a node, which calls the probes (monitord-client.rb).
 const clientDir = "/var/tmp/one_db"
+
+// useClientDir lets the status probe keep its state in clientDir, if that directory belongs to this user.
+func useClientDir(d *vmm.Driver) {
+	if st, err := os.Stat(clientDir); err == nil && st.Sys().(*syscall.Stat_t).Uid == uint32(os.Getuid()) { //nolint:errcheck // what Linux gives
+		d.StatusDir, d.Client = clientDir, os.Getppid()
+	}
+}
 
 // runDriver has the driver do it, with an answer in the form of its release.
 func runDriver(remotes string, io command.Stdio, do func(*vmm.Driver) error) int {
@@ -206,10 +218,14 @@ func drive(remotes string, release opennebula.Version, report *opennebula.Report
 	if err != nil {
 		return err
 	}
-	return do(&vmm.Driver{
+	return do(newDriver(cfg, remotes, release, report, io))
+}
+
+func newDriver(cfg *cxmrc.Config, remotes string, release opennebula.Version, report *opennebula.Reporter, io command.Stdio) *vmm.Driver {
+	return &vmm.Driver{
 		Config: cfg, Release: release, Remotes: remotes, Agent: agent.Local("", installed).Argv, Remote: remoteArgv, FrontEnd: caller(os.Getenv), Runner: programs(), Report: report, Stdin: io.In, Stdout: io.Out,
 		AddVMWarnings: addVMWarnings,
-	})
+	}
 }
 
 // caller is the address of the machine that called this one by ssh.

@@ -32,14 +32,10 @@ func TestScripts(t *testing.T) {
 	verbs, err := filepath.Glob(filepath.Join(root, remotes.VMs, "*"))
 	require.NoError(t, err)
 	assert.Len(t, verbs, len(opennebula.VMMVerbs))
-	var probes []vmm.Probe
-	for _, script := range []string{"vm/monitor/one-clvm", "vm/status/one-clvm", "poll.sh"} {
-		script = filepath.Join(root, remotes.Probes, script)
-		probe, found := vmm.ProbeOf(script)
-		assert.Equal(t, root, found)
-		probes, verbs = append(probes, probe), append(verbs, script)
-	}
-	assert.Equal(t, []vmm.Probe{vmm.ProbeMonitor, vmm.ProbeStatus, vmm.ProbePoll}, probes)
+	poll := filepath.Join(root, remotes.Probes, "poll.sh")
+	probe, found := vmm.ProbeOf(poll)
+	assert.Equal(t, []any{vmm.ProbePoll, root}, []any{probe, found})
+	verbs = append(verbs, poll, "../../packaging/entrances/route")
 	for _, script := range append(verbs, "../../packaging/ocf/VirtualDomain", "../../packaging/libvirt/hooks/qemu") {
 		text, err := os.ReadFile(script)
 		require.NoError(t, err)

@@ -66,6 +66,9 @@ func (d *Driver) activateBeforeStart(ctx context.Context, call opennebula.Call) 
 	if err != nil {
 		return nil, err
 	}
+	if onedconf.UsesClusterDriver(vm, d.Version) && ownTM(vm) == onedconf.StorageDriver && cfg.String(onedconf.DriverSetting) == onedconf.ClusterDriver {
+		return nil, nil // The same applies on a kvm host.
+	}
 	all := call
 	all.Home.Disk = opennebula.None
 	step := d.activateOn(all, cfg, call.Dest.Host, lvm.Exclusive)

@@ -21,6 +21,9 @@ import (
 	"one-clvm/opennebula"
 )
 
+// stockDeployID is the DEPLOY_ID of a VM that OpenNebula's own driver has started.
+const stockDeployID = "4a9f7553-7c43-41c3-96dc-73ea370c3c3e"
+
 // TestStartAfterAReboot: CONTEXT is the only verb that oned calls before it starts a VM that was off.
 func TestStartAfterAReboot(t *testing.T) {
 	const boot, suspended, poweroff, unknown, hotplugNIC, prolog = 2, 21, 20, 19, 25, 1
@@ -44,6 +47,10 @@ func TestStartAfterAReboot(t *testing.T) {
 			b.oned.vm.Last().Hostname = "node2"
 			b.oned.vm.History = append(b.oned.vm.History, last)
 		}, []string{look, on, cd}},
+		{"cluster resource on a kvm host", poweroff, func(b *bench) { b.oned.vm.DeployID = "one-0" }, []string{cd}},
+		{"former cluster resource", poweroff, func(b *bench) {
+			b.oned.vm.DeployID, b.oned.datastores[101].Template["VMM_DRIVER"] = "one-0", "kvm"
+		}, []string{look, on, cd}},
 		{"it runs", hotplugNIC, nil, []string{cd}},
 		{"disks of others", poweroff, func(b *bench) {
 			for i := range b.oned.vm.Disks {
@@ -54,7 +61,7 @@ func TestStartAfterAReboot(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := newBench(t)
-			b.oned.vm.LCMState, b.oned.vm.Last().VMMAD = c.doing, "kvm"
+			b.oned.vm.LCMState, b.oned.vm.Last().VMMAD, b.oned.vm.DeployID = c.doing, "kvm", stockDeployID
 			if c.edit != nil {
 				c.edit(b)
 			}
@@ -80,7 +87,7 @@ func TestStartWithActiveDisks(t *testing.T) {
 		b.tgz("context.sh")
 		cfg, err := cxmrc.Parse(strings.NewReader("LOCK_DIR="+t.TempDir()+"\nSINGLE_WRITER=True\nLOCK_TIMEOUT=1"), "cxmrc", cxmrc.Driver)
 		require.NoError(t, err)
-		b.Config, b.oned.vm.LCMState, b.oned.vm.Last().VMMAD = cfg, 20, "kvm"
+		b.Config, b.oned.vm.LCMState, b.oned.vm.Last().VMMAD, b.oned.vm.DeployID = cfg, 20, "kvm", stockDeployID
 		b.nodes.volumes = map[string][]lvm.Volume{"vg-one": {c.volume}}
 		release, err := b.TakeTurns(t.Context(), agent.Request{Group: "vg-one", SingleWriter: true})
 		require.NoError(t, err)
@@ -94,7 +101,7 @@ func TestStartOfWhatAnotherNodeHas(t *testing.T) {
 	for driver, err := range map[string]error{"kvm": lvm.ErrLocked, "rhcs": nil} {
 		b := newBench(t)
 		b.tgz("context.sh")
-		b.oned.vm.LCMState, b.oned.vm.Last().VMMAD = 20, driver
+		b.oned.vm.LCMState, b.oned.vm.Last().VMMAD, b.oned.vm.DeployID = 20, driver, stockDeployID
 		b.nodes.fail["node1 activate"] = lvm.ErrLocked
 		require.ErrorIs(t, b.call("context "+b.image+" node1:"+home+"/disk.4 0 101"), err, driver)
 		assert.Equal(t, err != nil, slices.Contains(b.nodes.asked, "node1 activate disk -1 exclusive"), driver)

@@ -25,6 +25,10 @@ type Wiring struct {
 	// MigrateLocal: a migration is begun by the front-end, so that it works when the node
 	// where the VM was is dead.
 	MigrateLocal bool
+	// KVMHosts: kvm hosts run VMs under ClusterDriver too.
+	KVMHosts bool
+	// Remotes is the directory of the drivers' scripts. If it is empty, the lists are checked for clvm only.
+	Remotes string
 }
 
 // Gap is one thing that is missing or wrong.
@@ -64,7 +68,9 @@ func (w Wiring) since(v [2]int) bool { return w.Release.AtLeast(v[0], v[1], 0) }
 func (w Wiring) Gaps(c *opennebula.DaemonConfig) []Gap {
 	var all []Gap
 	all = append(all, w.vmDriver(c)...)
+	all = append(all, w.findRoutingGaps(c)...)
 	all = append(all, w.lists(c)...)
+	all = append(all, w.findUnlistedDrivers(c)...)
 	all = append(all, w.storage(c)...)
 	return append(all, w.inheritance(c)...)
 }
@@ -158,8 +164,8 @@ func (w Wiring) settingsOfVMs(xen bool) []vmSetting {
 	}, func(s vmSetting) bool { return !w.since(s.since) })
 }
 
-// EditMonitor adds to monitord.conf what has hosts asked by the suite's probes: im/rhcs.d and
-// im/rhcs-probes.d. Since 5.12; before, IM_MAD kvm asks by poll. problem is what was missing, ""
+// EditMonitor adds the IM_MAD rhcs to monitord.conf, for hosts that were created with that
+// name. Since 5.12; before, IM_MAD kvm asks by poll. problem is what was missing, ""
 // where nothing is.
 func (w Wiring) EditMonitor(f *File) (after *File, problem string, err error) {
 	if _, there := f.Config().Driver("IM_MAD", ClusterDriver); there || !w.Clusters || !w.since([2]int{5, 12}) {

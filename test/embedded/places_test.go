@@ -30,7 +30,8 @@ func TestResumeAfterAReboot(t *testing.T) {
 
 	const bootPoweroff = 20
 	off := fakeoned.VM{ID: vmID, Name: "vm", Host: "node1", LCMState: bootPoweroff, Disks: []fakeoned.Disk{disk}}.Document()
-	s.oned.Put(fakeoned.VMs, vmID, strings.Replace(off, "rhcs", "kvm", 1)) // OpenNebula's own driver
+	stock := strings.NewReplacer("rhcs", "kvm", "<DEPLOY_ID>one-42", "<DEPLOY_ID>4a9f7553-7c43-41c3-96dc-73ea370c3c3e") // OpenNebula's own driver
+	s.oned.Put(fakeoned.VMs, vmID, stock.Replace(off))
 	script := filepath.Join(testbed.Home, "vms/42/context.sh")
 	require.NoError(t, os.MkdirAll(filepath.Dir(script), 0o755))
 	require.NoError(t, os.WriteFile(script, []byte("A=b\n"), 0o644))

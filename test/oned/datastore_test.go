@@ -16,6 +16,7 @@ import (
 
 	"one-clvm/internal/diskimage"
 	"one-clvm/opennebula"
+	"one-clvm/opennebula/onedconf"
 	"one-clvm/test/lab/cluster"
 )
 
@@ -29,12 +30,15 @@ func (s *site) hostsAre(im, vm string) {
 
 // clusterHosts makes them hosts of a cluster, as the manual has it for each release.
 func (s *site) clusterHosts() {
-	if s.version.AtLeast(5, 12, 0) {
+	switch {
+	case onedconf.SupportsRouting(s.version):
+		s.hostsAre("kvm", "kvm")
+	case s.version.AtLeast(5, 12, 0):
 		s.hostsAre("rhcs", "rhcs")
-		return
+	default:
+		s.root("cp -p --remove-destination %s/remotes/im/rhcs-probes.d/poll.sh %[1]s/remotes/im/kvm-probes.d/poll.sh", s.variable)
+		s.hostsAre("kvm", "rhcs")
 	}
-	s.root("ln -sf ../rhcs-probes.d/poll.sh %s/remotes/im/kvm-probes.d/poll.sh", s.variable)
-	s.hostsAre("kvm", "rhcs")
 }
 
 // hostsAnswer waits until oned has heard of them: their first probes take an emulated node a minute.

@@ -10,6 +10,7 @@ func (s *site) withoutCluster() {
 		s.admin("onehost delete %s", n.Name)
 	}
 	s.hostsAre("kvm", "kvm")
+	s.admin("onedatastore update san %s --append", s.file("stock.txt", "VMM_DRIVER = kvm\n"))
 	s.hostsAnswer()
 	template := `NAME    = "plain"
 CPU     = 0.1

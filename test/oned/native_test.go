@@ -51,7 +51,7 @@ func startNative(t *testing.T) *site {
 	s.step("libvirt and ssh", s.startNativeHost)
 	s.step("one-clvm", s.installNative)
 	s.step("oned starts", s.startOned)
-	s.step("host", func() { s.createNativeHost("rhcs") })
+	s.step("host", func() { s.createNativeHost("kvm") })
 	s.step("datastores", s.createLocalDatastores)
 	s.step("the host is monitored", s.hostsAnswer)
 	return s
