@@ -47,3 +47,12 @@ func TestNICsOfAVM(t *testing.T) {
 	assert.Equal(t, []any{"linux", "802.1Q", "one-42-1", "10.0.0.1"}, []any{nic.BridgeType, nic.Driver, nic.Target, nic.Attrs["IP"]})
 	assert.Nil(t, vm.NIC("02:00:c0:a8:00:02"))
 }
+
+func FuzzFilterStatusLines(f *testing.F) {
+	f.Add("SYNC_STATE=yes\nMISSING_STATE=POWEROFF\nVM = [ ID=\"7\", DEPLOY_ID=\"x\",  STATE=\"RUNNING\" ]\nVM = [ ID=\"8\", STATE=\"POWEROFF\" ]\n")
+	f.Fuzz(func(t *testing.T, output string) {
+		for line := range strings.Lines(FilterStatusLines(output, func(vm int) bool { return vm == 7 })) {
+			assert.Regexp(t, `^VM = \[ ID="0*7",`, line)
+		}
+	})
+}
