@@ -65,16 +65,6 @@ func (c *DaemonConfig) Driver(kind, name string) (settings map[string]string, ok
 	return nil, false
 }
 
-// DriverNames returns the NAME of each section of that kind.
-func (c *DaemonConfig) DriverNames(kind string) (names []string) {
-	for _, s := range c.of(kind) {
-		if name := s.Settings["NAME"]; name != "" {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
 // Values are those of an attribute that may stand there several times.
 func (c *DaemonConfig) Values(kind string) (all []string) {
 	for _, s := range c.of(kind) {

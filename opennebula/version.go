@@ -56,6 +56,14 @@ func RemotesDir() string {
 	return "/var/lib/one/remotes"
 }
 
+// MigratorsDir returns the directory of the files that describe to onecfg what each upgrade changes.
+func MigratorsDir() string {
+	if location := os.Getenv("ONE_LOCATION"); location != "" {
+		return filepath.Join(location, "share/onecfg/migrators")
+	}
+	return "/usr/share/one/onecfg/migrators"
+}
+
 // AtLeast compares the version.
 func (v Version) AtLeast(major, minor, patch int) bool {
 	if v.Major != major {

@@ -110,8 +110,10 @@ func (f FrontEnd) snapshots() (Change, error) {
 	if err != nil {
 		return c, err
 	}
+	listed, _ := assignment.Find(c.Before, onedconf.LiveSnapshots.Attribute)
+	pairs = append(pairs, onedconf.FindSkippedDrivers(f.Wiring.Upgrades, onedconf.LiveSnapshots, strings.Fields(listed.Text))...)
 	var missing []string
-	c.After, missing = assignment.AddWords(c.Before, "LIVE_DISK_SNAPSHOTS", pairs...)
+	c.After, missing = assignment.AddWords(c.Before, onedconf.LiveSnapshots.Attribute, pairs...)
 	if len(missing) > 0 {
 		c.Why = []string{fmt.Sprintf("LIVE_DISK_SNAPSHOTS does not name %s: no snapshots of running VMs' disks", strings.Join(missing, ", "))}
 	}

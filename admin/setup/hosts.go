@@ -30,7 +30,6 @@ const routerScript = "vmm/" + onedconf.RouterDirectory + "/deploy"
 // that it would point at are missing.
 func (f FrontEnd) completeWiring() onedconf.Wiring {
 	w := f.Wiring
-	w.Remotes = f.Remotes
 	w.KVMHosts = w.KVMHosts && !w.Xen && f.hasScripts()
 	return w
 }

@@ -448,3 +448,16 @@ func TestDiffWithoutNewline(t *testing.T) {
 	assert.Equal(t, "--- f\n+++ f\n@@ -1,2 +1 @@\n a\n-\\ No newline at end of file\n", Change{Path: "f", Before: "a", After: "a\n"}.Diff())
 	assert.Equal(t, "--- /dev/null\n+++ f\n@@ -0,0 +1 @@\n+a\n", Change{Path: "f", Missing: true, After: "a\n"}.Diff())
 }
+
+func TestSetupAddsTheDriversThatOnecfgSkipped(t *testing.T) {
+	f := frontEnd(t, "7.4.golden", seven)
+	f.Wiring.Upgrades = []onedconf.ListUpgrade{
+		{List: onedconf.LiveSnapshots, Old: []string{"kvm-qcow2", "kvm-ceph"}, New: []string{"kvm-qcow2", "kvm-ceph", "kvm-new"}},
+		{List: onedconf.DriverList{Attribute: "DATASTORE_MAD", Option: "-s"}, Old: []string{"shared"}, New: []string{"shared", "new"}},
+	}
+	runSetup(t, f)
+	assert.Contains(t, get(t, filepath.Join(filepath.Dir(f.OnedConf), "vmm_exec/vmm_execrc")), `"kvm-qcow2 kvm-ceph kvm-clvm rhcs-clvm kvm-new"`)
+	assert.Contains(t, readConfig(t, f).Argument("DATASTORE_MAD", "-s"), "new")
+	assert.NotContains(t, readConfig(t, f).Argument("DATASTORE_MAD", "-d"), "new")
+	assert.Empty(t, runSetup(t, f))
+}

@@ -171,6 +171,9 @@ func (o setupOptions) plan(ctx context.Context, role string) (w work, err error)
 	}
 	if filepath.Clean(o.conf()) == (setupOptions{}).conf() { // another file may be another installation's
 		front.Remotes = opennebula.RemotesDir()
+		if front.Wiring.Upgrades, err = onedconf.ReadListUpgrades(opennebula.MigratorsDir()); err != nil {
+			return w, err
+		}
 	}
 	if w.files, err = front.Changes(); err != nil {
 		return w, err

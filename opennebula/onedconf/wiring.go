@@ -27,8 +27,8 @@ type Wiring struct {
 	MigrateLocal bool
 	// KVMHosts: kvm hosts run VMs under ClusterDriver too.
 	KVMHosts bool
-	// Remotes is the directory of the drivers' scripts. If it is empty, the lists are checked for clvm only.
-	Remotes string
+	// Upgrades are the changes that OpenNebula's upgrades make to the driver lists.
+	Upgrades []ListUpgrade
 }
 
 // Gap is one thing that is missing or wrong.
@@ -70,7 +70,7 @@ func (w Wiring) Gaps(c *opennebula.DaemonConfig) []Gap {
 	all = append(all, w.vmDriver(c)...)
 	all = append(all, w.findRoutingGaps(c)...)
 	all = append(all, w.lists(c)...)
-	all = append(all, w.findUnlistedDrivers(c)...)
+	all = append(all, w.findUpgradeGaps(c)...)
 	all = append(all, w.storage(c)...)
 	return append(all, w.inheritance(c)...)
 }
