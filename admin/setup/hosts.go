@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,9 +20,10 @@ import (
 	"one-clvm/opennebula/onedconf"
 )
 
-// SyncCommand copies the drivers' scripts to the hosts. The monitor clients need no restart, because they list their
-// probes before each run.
-const SyncCommand = "runuser -u oneadmin -- onehost sync --force"
+const onehost = "runuser -u oneadmin -- onehost "
+
+// SyncCommand copies the drivers' scripts to the hosts.
+const SyncCommand = onehost + "sync --force"
 
 // routerScript is one of the identical scripts that the VM_MAD kvm runs after setup, relative to remotes.
 const routerScript = "vmm/" + onedconf.RouterDirectory + "/deploy"
@@ -120,13 +122,14 @@ const (
 	syncInterval = 5 * time.Second
 )
 
-// Run copies the scripts to all hosts, and retries while oned is starting. A host that is not monitored is only
-// reported on out, because OpenNebula copies the scripts whenever it starts to monitor a host.
+// Run copies the scripts to all hosts, and restarts the monitor clients that need a restart. It retries the copy while
+// oned is starting. A host that is not monitored is only reported on out, because OpenNebula copies the scripts
+// whenever it starts to monitor a host.
 func (s HostSync) Run(ctx context.Context, out io.Writer) error {
 	var err error
 	for range syncAttempts {
 		if err = s.syncOnce(ctx, out); err == nil {
-			return nil
+			return s.restartMonitorClients(ctx, out)
 		}
 		if stopped := s.Clock.Sleep(ctx, syncInterval); stopped != nil {
 			return errors.Join(err, stopped)
@@ -135,12 +138,37 @@ func (s HostSync) Run(ctx context.Context, out io.Writer) error {
 	return fmt.Errorf("cannot copy the scripts to the hosts: %w", err)
 }
 
-func (s HostSync) syncOnce(ctx context.Context, out io.Writer) error {
-	words := strings.Fields(SyncCommand)
+// restartMonitorClients restarts the monitor client of each rhcs host, because the client of an earlier release reads
+// probes that the copy has removed. The client of a kvm host finds new probes without a restart. Only monitored hosts
+// are restarted, because onehost forceupdate also enables a disabled host.
+func (s HostSync) restartMonitorClients(ctx context.Context, out io.Writer) error {
+	hosts, err := s.Hosts(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot list the hosts: %w", err)
+	}
+	for _, host := range hosts {
+		if host.VMMAD != onedconf.ClusterDriver || host.State != opennebula.HostMonitored {
+			continue
+		}
+		command := onehost + "forceupdate " + strconv.Itoa(host.ID)
+		fmt.Fprintln(out, "running:", command)
+		if _, err := s.runOnehost(ctx, command); err != nil {
+			return fmt.Errorf("cannot restart the monitor client of host %s; if the host is now offline, run \"onehost enable %d\": %w", host.Name, host.ID, err)
+		}
+	}
+	return nil
+}
+
+func (s HostSync) runOnehost(ctx context.Context, command string) (run.Result, error) {
+	words := strings.Fields(command)
 	if location := os.Getenv("ONE_LOCATION"); location != "" {
 		words[slices.Index(words, "onehost")] = filepath.Join(location, "bin/onehost")
 	}
-	result, syncErr := s.Runner.Run(ctx, run.Cmd{Path: words[0], Args: words[1:], Env: listSyncEnv(), Dir: "/"})
+	return s.Runner.Run(ctx, run.Cmd{Path: words[0], Args: words[1:], Env: listSyncEnv(), Dir: "/"})
+}
+
+func (s HostSync) syncOnce(ctx context.Context, out io.Writer) error {
+	result, syncErr := s.runOnehost(ctx, SyncCommand)
 	_, list, found := strings.Cut(string(result.Stderr), "Failed to update the following hosts:\n")
 	if !found {
 		return syncErr

@@ -145,3 +145,15 @@ func TestHostSync(t *testing.T) {
 		})
 	}
 }
+
+func TestHostSyncRestartsTheMonitorClientsOfRHCSHosts(t *testing.T) {
+	t.Setenv("ONE_LOCATION", "")
+	runner := &syncRunner{stderr: []string{""}}
+	oned := &records{hosts: []opennebula.Host{
+		{ID: 1, VMMAD: "kvm", State: opennebula.HostMonitored},
+		{ID: 2, VMMAD: "rhcs", State: opennebula.HostMonitored},
+		{ID: 3, VMMAD: "rhcs", State: opennebula.HostDisabled},
+	}}
+	require.NoError(t, HostSync{Runner: runner, Clock: instantClock{}, Hosts: oned.Hosts}.Run(t.Context(), &strings.Builder{}))
+	assert.Equal(t, []string{SyncCommand, "runuser -u oneadmin -- onehost forceupdate 2"}, runner.calls)
+}
