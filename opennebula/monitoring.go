@@ -132,7 +132,7 @@ func FilterStatusLines(output string, keep func(vm int) bool) string {
 }
 
 // FormatDiskSizes returns the line of the probe vm/monitor that reports DISK_SIZE, given the size in MiB of each disk
-// by DISK_ID. monitord merges the line with the VM's other values.
+// by DISK_ID. OpenNebula merges the line with the VM's other values.
 func FormatDiskSizes(vm int, sizes map[int]int64) string {
 	var values strings.Builder
 	for _, disk := range slices.Sorted(maps.Keys(sizes)) {

@@ -49,7 +49,7 @@ func (r Router) ChooseDriver(ctx context.Context, stdin []byte) (string, error) 
 		return onedconf.ClusterDriver, nil
 	}
 	if err != nil && location.Datastore.TMMAD == onedconf.StorageDriver {
-		return onedconf.ClusterDriver, nil //nolint:nilerr // That driver queries the cluster again, and reports the error.
+		return onedconf.ClusterDriver, nil // That driver queries the cluster again, and reports the error.
 	}
 	return r.readConfiguredDriver(location.Datastore)
 }

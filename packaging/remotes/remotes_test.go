@@ -87,7 +87,7 @@ func TestNodeWithAnEarlierRelease(t *testing.T) {
 
 func TestRHCSHostRunsTheMonitorClientOfKVM(t *testing.T) {
 	h := newHost(t)
-	const stock, own = "im/kvm.d/monitord-client_control.sh", MonitorClient + "/one-clvm_control.sh"
+	const stock, own = "im/kvm.d/monitord-client_control.sh", MonitorClient + "/one-clvm_control.sh" //nolint:misspell // OpenNebula's file name
 	h.addProgram(h.remotes, stock)
 	assert.Equal(t, stock+"|kvm|3|node1|input", h.call(own, nil, "rhcs", "3", "node1"))
 	assert.Equal(t, stock+"|stop|kvm|3|node1|input", h.call(own, nil, "stop", "rhcs", "3", "node1"))
