@@ -94,6 +94,7 @@ var node = []Entry{
 	{Node, "sudoers.d/one-clvm", "/etc/sudoers.d/one-clvm", 0o440, Plain, ""},
 	{Node, "sudoers.d/one-clvm-vmm", "/etc/sudoers.d/one-clvm-vmm", 0o440, Plain, ""},
 	{Node, "sudoers.d/one-clvm-hook", "/etc/sudoers.d/one-clvm-hook", 0o440, Plain, ""},
+	{Node, "sudoers.d/one-clvm-settings", shared + "sudoers/one-clvm-settings", 0o644, Plain, ""}, // see one-clvm-node.postinstall
 	{Node, "udev/12-one-clvm.rules", "/usr/lib/udev/rules.d/12-one-clvm.rules", 0o644, Plain, ""},
 	{Node, "udev/90-one-clvm.rules", "/usr/lib/udev/rules.d/90-one-clvm.rules", 0o644, Plain, ""},
 	{Node, "packaging/polkit/50-one-clvm.rules", "/usr/share/polkit-1/rules.d/50-one-clvm.rules", 0o644, Plain, ""},

@@ -18,3 +18,9 @@ var VMMRule string
 //
 //go:embed one-clvm-hook
 var HookRule string
+
+// Settings turns off requiretty and I/O logging for the three programs. It is installed only for the original sudo,
+// because sudo-rs rejects it.
+//
+//go:embed one-clvm-settings
+var Settings string

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	sudoers "one-clvm/sudoers.d"
 	"one-clvm/test/testbed"
 )
 
@@ -20,10 +21,12 @@ func TestNothingIsLogged(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, m.Stop()) })
 	logs := t.TempDir()
-	require.NoError(t, os.WriteFile("/etc/sudoers.d/00-site", []byte("Defaults log_input, log_output, iolog_dir="+logs+"\n"), 0o440))
+	require.NoError(t, os.WriteFile("/etc/sudoers.d/00-site", []byte("Defaults requiretty, log_input, log_output, iolog_dir="+logs+"\n"), 0o440))
+	require.NoError(t, os.WriteFile("/etc/sudoers.d/one-clvm-settings", []byte(sudoers.Settings), 0o440))
 	r, err := m.Run(t.Context(), testbed.Command{Argv: []string{"sudo", "-n", "/usr/libexec/one-clvm/tm-clvm", "agent"}, Stdin: "a disk"})
 	require.NoError(t, err)
 	assert.NotEqual(t, 0, r.Status, "wc finds no file agent")
+	assert.NotContains(t, r.Stderr, "tty")
 	kept, err := os.ReadDir(logs)
 	require.NoError(t, err)
 	assert.Empty(t, kept)

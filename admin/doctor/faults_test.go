@@ -15,6 +15,7 @@ import (
 	"one-clvm/cxmrc"
 	"one-clvm/lvm"
 	"one-clvm/opennebula"
+	sudoers "one-clvm/sudoers.d"
 	"one-clvm/udev"
 )
 
@@ -115,6 +116,11 @@ var faults = []struct {
 	{"wider sudo rule", func(_ *View, _, two *facts.Facts) {
 		change(two, facts.SudoersFile, func(f *facts.File) { f.Content = "oneadmin ALL=(ALL) NOPASSWD: ALL\n" })
 	}, "sudo", "node2", Fail, "not as it was shipped", "node2", "/usr/libexec/one-clvm/tm-clvm doctor print sudoers | install -D -o root -g root -m 0440 /dev/stdin /etc/sudoers.d/one-clvm"},
+	{"no sudo settings", func(_ *View, one, _ *facts.Facts) { one.Files[facts.SudoersSettings] = facts.File{Missing: true} },
+		"sudo", "node1", Warn, "entire disks", "node1", "/usr/libexec/one-clvm/tm-clvm doctor print sudoers-settings | install -D -o root -g root -m 0440 /dev/stdin /etc/sudoers.d/one-clvm-settings"},
+	{"sudo settings under sudo-rs", func(_ *View, one, _ *facts.Facts) {
+		one.SudoRS, one.Files[facts.SudoersSettings] = true, facts.File{Content: sudoers.Settings}
+	}, "sudo", "node1", Warn, "sudo-rs rejects", "node1", "rm /etc/sudoers.d/one-clvm-settings"},
 	{"old version", func(_ *View, _, two *facts.Facts) { two.Version = "v0.1" },
 		"version", "node2", Warn, "v0.1", "", ""},
 	{"an old driver of VMs", func(_ *View, _, two *facts.Facts) { two.Suite = map[string]string{"vmm-rhcs": "v0.1"} },

@@ -23,14 +23,15 @@ import (
 
 // Shipped are the files of the suite that a node needs, by the names that doctor print has for them.
 var Shipped = map[string]struct{ Path, Mode, Content string }{
-	"sudoers":      {facts.SudoersFile, "0440", sudoers.Rule},
-	"sudoers-vmm":  {facts.SudoersVMM, "0440", sudoers.VMMRule},
-	"sudoers-hook": {facts.SudoersHook, "0440", sudoers.HookRule},
-	"udev":         {facts.UdevFile, "0644", udev.Rules},
-	"udev-guests":  {facts.UdevGuests, "0644", udev.Guests},
-	"polkit":       {facts.PolkitFile, "0644", polkit.Rules},
-	"pkla":         {facts.PolkitOld, "0644", polkit.Authority}, // up to 0.105
-	"pacemaker":    {facts.OrderFile, "0644", ocf.Order},
+	"sudoers":          {facts.SudoersFile, "0440", sudoers.Rule},
+	"sudoers-vmm":      {facts.SudoersVMM, "0440", sudoers.VMMRule},
+	"sudoers-hook":     {facts.SudoersHook, "0440", sudoers.HookRule},
+	"sudoers-settings": {facts.SudoersSettings, "0440", sudoers.Settings},
+	"udev":             {facts.UdevFile, "0644", udev.Rules},
+	"udev-guests":      {facts.UdevGuests, "0644", udev.Guests},
+	"polkit":           {facts.PolkitFile, "0644", polkit.Rules},
+	"pkla":             {facts.PolkitOld, "0644", polkit.Authority}, // up to 0.105
+	"pacemaker":        {facts.OrderFile, "0644", ocf.Order},
 }
 
 // install is how such a file gets to its place. words are those behind its name.
@@ -79,17 +80,41 @@ func sudoRule(j *judge, n Node, f *facts.Facts) {
 	rule(j, n, f, "sudoers", true, "another rule lets oneadmin start the agent, perhaps a wider one")
 	rule(j, n, f, "sudoers-vmm", j.usesClusterDriver(j.host(n.Name)), "oneadmin cannot start the VMM driver's end there: no VM is deployed, migrated or stopped")
 	rule(j, n, f, "sudoers-hook", f.Hook != nil, "the front-end cannot ask where VMs are")
+	checkSudoSettings(j, n, f)
+}
+
+// checkSudoSettings checks that facts.SudoersSettings is installed for the original sudo, and is not for sudo-rs.
+func checkSudoSettings(j *judge, n Node, f *facts.Facts) {
+	switch settings := f.Files[facts.SudoersSettings]; {
+	case f.Unknown["sudo"] != "":
+	case !f.SudoRS && settings.Missing:
+		j.warn(n.Name, install(n, j.View, "sudoers-settings", "", ""), "%s is missing: with requiretty sudo refuses the agent, and with log_input or log_output sudo copies entire disks to its log", facts.SudoersSettings)
+	case !f.SudoRS:
+		rule(j, n, f, "sudoers-settings", false, "")
+	case settings.Content != "":
+		j.warn(n.Name, fix(n.Name, "rm %s", facts.SudoersSettings), "sudo-rs rejects the settings in %s and prints errors at each use of sudo", facts.SudoersSettings)
+	}
+}
+
+// sudoersComment matches a comment line, but not a directive such as #include.
+var sudoersComment = lazyregexp.New(`(?m)^#(?: .*)?\n`)
+
+// isEarlierRule reports whether content is the rule as earlier releases shipped it, with the settings inside.
+func isEarlierRule(content, rule string) bool {
+	earlier := strings.Replace(rule, "!use_pty, env_reset", "!requiretty, !use_pty, !log_input, !log_output, env_reset, !setenv", 1)
+	return sudoersComment.ReplaceAllString(content, "") == sudoersComment.ReplaceAllString(earlier, "")
 }
 
 // rule is one of sudo's that the suite ships.
 func rule(j *judge, n Node, f *facts.Facts, name string, needed bool, without string) {
 	want, set := Shipped[name], install(n, j.View, name, "", "")
 	file, told := f.Files[want.Path]
+	_, isCurrentAgent := f.Files[facts.SudoersSettings] // Earlier agents do not report this file.
 	switch {
 	case !told, file.Missing && !needed:
 	case file.Missing:
 		j.fail(n.Name, set, "%s is missing: %s", want.Path, without)
-	case file.Content != want.Content:
+	case file.Content != want.Content && (isCurrentAgent || !isEarlierRule(file.Content, want.Content)):
 		j.fail(n.Name, set, "%s is not as it was shipped: oneadmin may do more as root, or less, than it should", want.Path)
 	case file.UID != 0 || file.Mode&0o022 != 0 || file.Links:
 		j.fail(n.Name, set, "%s can be written by others than root (mode %04o, user %d)", want.Path, file.Mode, file.UID)

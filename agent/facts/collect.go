@@ -50,22 +50,23 @@ var tools = []string{
 
 // The files that are looked at, beside agent.conf and hook.conf (cxmrc).
 const (
-	SudoersFile = "/etc/sudoers.d/one-clvm"
-	SudoersVMM  = "/etc/sudoers.d/one-clvm-vmm"
-	SudoersHook = "/etc/sudoers.d/one-clvm-hook"
-	UdevFile    = "/etc/udev/rules.d/90-one-clvm.rules"
-	UdevGuests  = "/etc/udev/rules.d/12-one-clvm.rules"
-	PolkitOld   = "/etc/polkit-1/localauthority/50-local.d/50-one-clvm.pkla"
-	PolkitFile  = "/etc/polkit-1/rules.d/50-one-clvm.rules"
-	QemuFile    = "/etc/libvirt/qemu.conf"
-	LibvirtFile = "/etc/libvirt/libvirtd.conf"
-	OrderFile   = "/etc/systemd/system/pacemaker.service.d/one-clvm.conf"
-	DevicesFile = "/etc/lvm/devices/system.devices"
+	SudoersFile     = "/etc/sudoers.d/one-clvm"
+	SudoersVMM      = "/etc/sudoers.d/one-clvm-vmm"
+	SudoersHook     = "/etc/sudoers.d/one-clvm-hook"
+	SudoersSettings = "/etc/sudoers.d/one-clvm-settings"
+	UdevFile        = "/etc/udev/rules.d/90-one-clvm.rules"
+	UdevGuests      = "/etc/udev/rules.d/12-one-clvm.rules"
+	PolkitOld       = "/etc/polkit-1/localauthority/50-local.d/50-one-clvm.pkla"
+	PolkitFile      = "/etc/polkit-1/rules.d/50-one-clvm.rules"
+	QemuFile        = "/etc/libvirt/qemu.conf"
+	LibvirtFile     = "/etc/libvirt/libvirtd.conf"
+	OrderFile       = "/etc/systemd/system/pacemaker.service.d/one-clvm.conf"
+	DevicesFile     = "/etc/lvm/devices/system.devices"
 )
 
 // inspectedFiles, and of those that may hold secrets the settings that are told.
 var inspectedFiles = map[string][]string{
-	SudoersFile: nil, SudoersVMM: nil, SudoersHook: nil, UdevFile: nil, UdevGuests: nil, cxmrc.AgentPath: nil, PolkitOld: nil, PolkitFile: nil,
+	SudoersFile: nil, SudoersVMM: nil, SudoersHook: nil, SudoersSettings: nil, UdevFile: nil, UdevGuests: nil, cxmrc.AgentPath: nil, PolkitOld: nil, PolkitFile: nil,
 	QemuFile: {"user", "group", "dynamic_ownership"}, LibvirtFile: {"unix_sock_group"},
 }
 
@@ -97,7 +98,7 @@ func (c Collector) Collect(ctx context.Context) *Facts {
 	var group errgroup.Group
 	for name, part := range map[string]func(context.Context) error{
 		"host": w.host, "files": w.files, "versions": w.versions, "lvm": w.lvm, "homes": w.homes, "cluster": w.clusterAndHomes,
-		"sanlock": w.sanlock, "pacemaker": w.pacemaker, "rgmanager": w.rgmanager, "front-end": w.reach, "hook": w.hook, "migration": w.probeMigration,
+		"sanlock": w.sanlock, "pacemaker": w.pacemaker, "rgmanager": w.rgmanager, "front-end": w.reach, "hook": w.hook, "migration": w.probeMigration, "sudo": w.identifySudo,
 	} {
 		group.Go(func() error { w.part(ctx, name, part); return nil })
 	}

@@ -23,7 +23,8 @@ type Facts struct {
 	Systemd  bool      `json:"systemd"`  // services are started by systemctl
 	// PolkitKeys: polkit is one that reads .pkla files (0.105 and older).
 	PolkitKeys bool   `json:"polkit_keys,omitempty"`
-	Owner      string `json:"owner"` // that devices and homes are to have
+	SudoRS     bool   `json:"sudo_rs,omitempty"` // sudo is the implementation sudo-rs
+	Owner      string `json:"owner"`             // that devices and homes are to have
 
 	Tools    map[string]bool   `json:"tools"`              // programs, and whether they are there
 	Versions map[string]string `json:"versions,omitempty"` // of those that versioned has

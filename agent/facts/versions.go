@@ -54,3 +54,22 @@ func (w *collecting) suite(ctx context.Context) (map[string]string, error) {
 	}
 	return told, nil
 }
+
+// IsSudoRS reports whether the program sudo is sudo-rs and not the original sudo.
+func IsSudoRS(ctx context.Context, runner run.Runner) (bool, error) {
+	result, err := runner.Run(ctx, run.Cmd{Path: "sudo", Args: []string{"--version"}, Reads: true})
+	if err != nil {
+		return false, fmt.Errorf("identify sudo: %w", err)
+	}
+	const name = "sudo-rs" // Release 0.2.5 prints it to standard error.
+	return strings.HasPrefix(string(result.Stdout), name) || strings.HasPrefix(string(result.Stderr), name), nil
+}
+
+func (w *collecting) identifySudo(ctx context.Context) error {
+	if !w.Installed("sudo") {
+		return nil
+	}
+	isRS, err := IsSudoRS(ctx, w.Runner)
+	w.set(func(f *Facts) { f.SudoRS = isRS })
+	return err
+}

@@ -32,13 +32,13 @@ func doctorCommand() *cobra.Command {
 		wait   time.Duration
 	)
 	c := &cobra.Command{
-		Use:  "doctor [drill [NAME NODE] | print sudoers|sudoers-vmm|sudoers-hook|udev|udev-guests|polkit|pkla|pacemaker [PREFIX]]",
+		Use:  "doctor [drill [NAME NODE] | print sudoers|sudoers-vmm|sudoers-hook|sudoers-settings|udev|udev-guests|polkit|pkla|pacemaker [PREFIX]]",
 		Args: cobra.MaximumNArgs(3), Short: "Checks everything that a working installation needs, on all nodes at once, and names what mends it; changes nothing.",
 		Long: command.StatusOfLooking + `
 
 doctor drill lists what should have been tried before an installation is relied on; with a name it says what to do, and looks what comes of it.
 
-doctor print FILE prints what the suite ships: sudoers (the agent), sudoers-vmm, sudoers-hook, udev, udev-guests, polkit (pkla for 0.105 and older), pacemaker (the order in which systemd stops it). PREFIX is the LV_PREFIX that udev's rules are for.`,
+doctor print FILE prints what the suite ships: sudoers (the agent), sudoers-vmm, sudoers-hook, sudoers-settings (not for sudo-rs), udev, udev-guests, polkit (pkla for 0.105 and older), pacemaker (the order in which systemd stops it). PREFIX is the LV_PREFIX that udev's rules are for.`,
 		RunE: func(c *cobra.Command, words []string) error {
 			ctx, io := c.Context(), command.StdioOf(c)
 			switch {

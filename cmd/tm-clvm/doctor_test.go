@@ -20,7 +20,7 @@ import (
 // What doctor prints is what is shipped, byte by byte: its output is installed.
 func TestDoctorPrints(t *testing.T) {
 	_, help, _ := tmClvm("doctor", "--help")
-	for name, want := range map[string]string{"sudoers": sudoers.Rule, "sudoers-vmm": sudoers.VMMRule, "sudoers-hook": sudoers.HookRule, "udev": udev.Rules, "udev-guests": udev.Guests, "polkit": polkit.Rules, "pkla": polkit.Authority, "pacemaker": ocf.Order} {
+	for name, want := range map[string]string{"sudoers": sudoers.Rule, "sudoers-vmm": sudoers.VMMRule, "sudoers-hook": sudoers.HookRule, "sudoers-settings": sudoers.Settings, "udev": udev.Rules, "udev-guests": udev.Guests, "polkit": polkit.Rules, "pkla": polkit.Authority, "pacemaker": ocf.Order} {
 		status, stdout, _ := tmClvm("doctor", "print", name)
 		assert.Zero(t, status, name)
 		assert.Equal(t, want, stdout)

@@ -56,7 +56,8 @@ func (c *Cluster) installOn(ctx context.Context, n *Node) error {
 	if err != nil {
 		return err
 	}
-	files := []file{{c.program, Program, 0o755, 0}, {filepath.Join(root, "sudoers.d/one-clvm"), "/etc/sudoers.d/one-clvm", 0o440, 0}}
+	files := []file{{c.program, Program, 0o755, 0}, {filepath.Join(root, "sudoers.d/one-clvm"), "/etc/sudoers.d/one-clvm", 0o440, 0},
+		{filepath.Join(root, "sudoers.d/one-clvm-settings"), "/etc/sudoers.d/one-clvm-settings", 0o440, 0}}
 	for _, rules := range udevRules {
 		files = append(files, file{filepath.Join(root, "udev", rules), "/etc/udev/rules.d/" + rules, 0o644, 0})
 	}
