@@ -97,8 +97,11 @@ func (a *Adopter) activateForRelease(ctx context.Context, group string, d Disk) 
 	}
 	q := d.Request(agent.OpActivate, group)
 	q.Operation, q.Activate, q.Link = steps.NewOperation(), lvm.Exclusive, true
-	_, err := a.Change(ctx, d.Node, q)
-	return err
+	if _, err := a.Change(ctx, d.Node, q); err != nil {
+		return err
+	}
+	failpoint.Hit("release.activated")
+	return nil
 }
 
 // keepOut waits for the lock under which the scripts of fs_lvm change the volume group of a datastore, on whatever

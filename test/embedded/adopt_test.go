@@ -78,9 +78,9 @@ func (s *site) person(status int, argv ...string) string {
 	return result.Stdout + result.Stderr
 }
 
-// A volume group of fs_lvm is adopted and given back, whatever is killed on the way; nothing but
-// tags changes, and what was adopted the suite's verbs work with.
-func TestAdoption(t *testing.T) {
+// startForAdoption starts a site with failpoints whose agent allows fsLVMGroup.
+func startForAdoption(t *testing.T) *site {
+	t.Helper()
 	s := start(t, testbed.Options{
 		Build: testbed.Failpoints, AgentEnv: map[string]string{"ONE_CLVM_FAILPOINTS": failpointDirectory},
 		Agent: map[string]string{"ALLOWED_VGS": testbed.Group + " " + fsLVMGroup},
@@ -89,6 +89,13 @@ func TestAdoption(t *testing.T) {
 	require.NoError(t, os.Mkdir(failpointDirectory, 0o777))
 	require.NoError(t, os.Chmod(failpointDirectory, 0o777))
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(failpointDirectory)) })
+	return s
+}
+
+// A volume group of fs_lvm is adopted and given back, whatever is killed on the way; nothing but
+// tags changes, and what was adopted the suite's verbs work with.
+func TestAdoption(t *testing.T) {
+	s := startForAdoption(t)
 	g, before := s.layOut()
 	now := func() []lvm.Volume {
 		volumes, err := g.Volumes(t.Context())
@@ -195,4 +202,45 @@ func TestAdoption(t *testing.T) {
 		require.NoError(t, g.Remove(t.Context(), name))
 	}
 	assert.Empty(t, now())
+}
+
+// release is killed after it has activated a disk of a powered-off VM, and before it removes the tags. The disk stays
+// adopted, and a second run leaves all disks as fs_lvm expects them.
+func TestReleaseIsKilledAfterActivation(t *testing.T) {
+	s := startForAdoption(t)
+	g, before := s.layOut()
+	listVolumes := func() []lvm.Volume {
+		volumes, err := g.Volumes(t.Context())
+		require.NoError(t, err)
+		return volumes
+	}
+	s.person(0, "adopt", fsLVMGroup, "--vm", strconv.Itoa(vmID), "--yes")
+	poweredOff := fakeoned.VM{ID: vmID, Name: "vm", Host: "node1", DS: fsLVM, State: int(opennebula.StatePoweroff),
+		Disks: []fakeoned.Disk{fakeoned.VolatileDisk(0, "", 8), fakeoned.VolatileDisk(1, "", 8)}}
+	s.oned.Put(fakeoned.VMs, vmID, strings.ReplaceAll(poweredOff.Document(), "[clvm]", "[fs_lvm]"))
+	for disk := range poweredOff.Disks {
+		_, err := g.Activate(t.Context(), volume(disk), lvm.Off)
+		require.NoError(t, err)
+	}
+
+	s.killAt("release.activated", 0, testbed.Command{Argv: []string{program, "release", fsLVMGroup, "--yes"}})
+	for disk, mode := range []lvm.Mode{lvm.Exclusive, lvm.Off} {
+		v := listVolumes()[disk]
+		assert.Equal(t, mode, v.Mode, v.Name)
+		assert.Equal(t, lvm.DiskTags(vmID, disk, fsLVM), v.Tags, v.Name)
+	}
+
+	s.person(0, "release", fsLVMGroup, "--yes")
+	directory := filepath.Join(testbed.DatastorePath(fsLVM), strconv.Itoa(vmID))
+	assert.FileExists(t, filepath.Join(directory, ".host"))
+	for disk := range poweredOff.Disks {
+		content, err := os.ReadFile(filepath.Join(directory, fmt.Sprint("disk.", disk)))
+		require.NoError(t, err)
+		assert.True(t, strings.HasPrefix(string(content), "content of "+volume(disk)), "data of disk %d", disk)
+	}
+	for i, v := range listVolumes() {
+		assert.Empty(t, v.Tags, v.Name)
+		assert.Equal(t, before[i].Mode, v.Mode, v.Name)
+		require.NoError(t, g.Remove(t.Context(), v.Name))
+	}
 }

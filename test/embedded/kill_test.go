@@ -77,6 +77,7 @@ var elsewhere = map[string]string{
 	"adopt.named":            "likewise: TestAdoption",
 	"adopt.tagged":           "the same",
 	"release.untagged":       "the same",
+	"release.activated":      "an administrator's command: TestReleaseIsKilledAfterActivation",
 	"gfs2.exclusive":         "a person's command, which needs a cluster with dlm: TestGFS2",
 	"gfs2.made":              "the same",
 	"gfs2.released":          "the same",
