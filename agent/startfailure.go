@@ -8,6 +8,15 @@ import (
 	"one-clvm/internal/run"
 )
 
+// sudoRefusals are parts of the messages with which sudo and sudo-rs refuse a command that no rule allows without a
+// password.
+var sudoRefusals = []string{"password is required", "a terminal is required", "interactive authentication is required", "I'm afraid I can't do that"}
+
+// IsSudoRefusal reports whether text contains the message with which sudo or sudo-rs refuses a command.
+func IsSudoRefusal(text string) bool {
+	return slices.ContainsFunc(sudoRefusals, func(message string) bool { return strings.Contains(text, message) })
+}
+
 // startFailure is a known reason why ssh or sudo cannot start an agent.
 type startFailure struct {
 	messages []string // of ssh, sudo or the shell
@@ -17,7 +26,7 @@ type startFailure struct {
 
 var startFailures = []startFailure{
 	{
-		[]string{"password is required", "a terminal is required"},
+		sudoRefusals,
 		"sudo refuses the agent; install one-clvm on ", "; install sudoers.d/one-clvm on that node",
 	},
 	{

@@ -163,6 +163,8 @@ func TestLoginNoise(t *testing.T) {
 func TestNoAgent(t *testing.T) {
 	cases := map[string]string{
 		"sudo: a password is required":                           "install sudoers.d/one-clvm",
+		"sudo-rs: interactive authentication is required":        "install sudoers.d/one-clvm",
+		"sudo: I'm sorry oneadmin. I'm afraid I can't do that":   "install sudoers.d/one-clvm",
 		"bash: /usr/libexec/one-clvm/tm-clvm: No such file":      "install one-clvm on that node",
 		"Host key verification failed.":                          "known_hosts",
 		"oneadmin@node1: Permission denied (publickey).":         "key is not accepted",

@@ -98,6 +98,9 @@ var faults = []struct {
 	{"no sudo rule", func(v *View, _, _ *facts.Facts) {
 		v.Nodes[1].Facts, v.Nodes[1].Err = nil, errors.New("node2: no agent answered: ssh: exit status 1: sudo: a password is required; install sudoers.d/one-clvm on that node")
 	}, "ssh", "node2", Fail, "by sudo", "node2", "/usr/libexec/one-clvm/tm-clvm doctor print sudoers | install -D -o root -g root -m 0440 /dev/stdin /etc/sudoers.d/one-clvm"},
+	{"no rule for sudo-rs", func(v *View, _, _ *facts.Facts) {
+		v.Nodes[1].Facts, v.Nodes[1].Err = nil, errors.New("node2: no agent answered: ssh: exit status 1: sudo: I'm sorry oneadmin. I'm afraid I can't do that")
+	}, "ssh", "node2", Fail, "by sudo", "node2", "/usr/libexec/one-clvm/tm-clvm doctor print sudoers | install -D -o root -g root -m 0440 /dev/stdin /etc/sudoers.d/one-clvm"},
 	{"unknown host key", func(v *View, _, _ *facts.Facts) {
 		v.Nodes[1].Facts, v.Nodes[1].Err = nil, errors.New("node2: no agent answered: Host key verification failed.")
 	}, "ssh", "node2", Fail, "compare the key", "", "runuser -u oneadmin -- ssh-keyscan node2 >> ~oneadmin/.ssh/known_hosts"},

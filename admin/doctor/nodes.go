@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"one-clvm/agent"
 	"one-clvm/agent/facts"
 	"one-clvm/cxmrc"
 	"one-clvm/internal/assignment"
@@ -53,7 +54,7 @@ func reachable(j *judge) {
 		switch {
 		case m != nil:
 			j.fail(n.Name, fix(n.Name, "%s", m[1]), "%s", text)
-		case strings.Contains(text, "password is required"), strings.Contains(text, "a terminal is required"):
+		case agent.IsSudoRefusal(text):
 			j.fail(n.Name, install(n, j.View, "sudoers", "", ""), "oneadmin may not start the agent by sudo: %s. If one-clvm is not installed on the node, %s", text, installPackages)
 		case strings.Contains(text, "Host key verification"):
 			j.fail(n.Name, fix("", "runuser -u oneadmin -- ssh-keyscan %s >> ~oneadmin/.ssh/known_hosts", n.Name), "%s; compare the key with that of the node before you trust it", text)
