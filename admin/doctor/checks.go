@@ -10,7 +10,7 @@ func Checks() []Check {
 		{"scheduler", "The scheduler selects only system datastores that support a VM's images.", checkScheduler, oned},
 		{"host hook", "The cluster alone recovers VMs: a hook of OpenNebula for lost hosts would start them a second time.", hostHooks, nodes | oned},
 		{"ssh", "The front-end reaches every node's agent.", reachable, nobody},
-		{"sudo", "oneadmin may start the agent, the VMM driver's end and the hook's question as root, and nothing else.", onEach(sudoRule), nodes},
+		{"sudo", "The sudo rules of one-clvm are installed as shipped. The rules of other packages are not checked.", onEach(sudoRule), nodes},
 		{"version", "Front-end and nodes have one version of the suite.", versions, nodes},
 		{"clock", "Clocks agree.", clocks, nodes},
 		{"agent.conf", "The nodes allow what the front-end asks for.", onEach(agentConfs), nodes},
