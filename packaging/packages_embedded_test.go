@@ -349,6 +349,7 @@ func checkOldLinksRemoved(t *testing.T) {
 	}
 	assert.FileExists(t, Remotes+"/im/rhcs.d/one-clvm_control.sh")
 	require.NoError(t, os.Remove(Remotes+"/im/kvm.d"), "the directory must be empty")
+	require.NoError(t, os.RemoveAll(Remotes+"/etc/im")) // createOldLinks created this directory.
 }
 
 // former is a file that the packages had and have no more.
@@ -397,7 +398,7 @@ func TestRpm(t *testing.T) {
 	// What packages of the distribution and OpenNebula's have, on a machine that has rpm.
 	for _, dir := range []string{
 		"/usr/libexec", "/usr/share/licenses", "/usr/share/selinux/packages", "/usr/share/polkit-1/rules.d", "/usr/share/zsh/site-functions", "/usr/share/bash-completion/completions",
-		"/usr/share/fish/vendor_completions.d", Remotes + "/tm", Remotes + "/datastore", Remotes + "/vmm", Remotes + "/im", Remotes + "/etc/tm", Remotes + "/etc/im",
+		"/usr/share/fish/vendor_completions.d", Remotes + "/tm", Remotes + "/datastore", Remotes + "/vmm", Remotes + "/im", Remotes + "/etc/tm",
 		Remotes + "/im/kvm-probes.d/vm/status", Remotes + "/im/kvm-probes.d/vm/monitor",
 	} {
 		require.NoError(t, os.MkdirAll(dir, 0o755))
