@@ -240,23 +240,20 @@ func (d *Domain) Bytes() ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// place is where a file or a volume of the owner is now. Whatever else a path leads to, it stays.
+// place returns the current path of one of the owner's files or volumes. It returns any other path unchanged.
 func (o *Owner) place(text string) string {
 	p := strings.ReplaceAll(text, "//", "/") // oned writes /var/lib/one//datastores
 	name := path.Base(p)
 	if path.Clean(p) != p {
 		return text
 	}
-	if !strings.HasPrefix(p, "/dev/") {
-		if path.Base(path.Dir(p)) == strconv.Itoa(o.VM) {
-			return path.Join(o.Home, name)
-		}
-		return text
-	}
-	for _, device := range o.Volumes {
-		if path.Base(device) == name {
+	for _, device := range o.Volumes { // The devices of a file-backed VG are not below /dev.
+		if path.Base(device) == name && strings.Contains(p, "/dev/") {
 			return device
 		}
+	}
+	if !strings.HasPrefix(p, "/dev/") && path.Base(path.Dir(p)) == strconv.Itoa(o.VM) {
+		return path.Join(o.Home, name)
 	}
 	return text
 }
