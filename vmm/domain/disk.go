@@ -86,8 +86,7 @@ func (d *Domain) readSource(element *etree.Element, disk *Disk) error {
 	return d.useFile(element, disk)
 }
 
-// useVolume: a device, raw whatever its first bytes are, past the node's page cache, which
-// the other nodes do not share.
+// useVolume makes the disk a raw block device, whatever its first bytes are.
 func (d *Domain) useVolume(element, source *etree.Element, disk *Disk) error {
 	if disk.Device == "lun" {
 		return fmt.Errorf("%w: disk %s: device lun would let the guest send SCSI commands to the SAN", ErrRefused, disk.Target)
@@ -99,10 +98,22 @@ func (d *Domain) useVolume(element, source *etree.Element, disk *Disk) error {
 	source.Attr = nil
 	source.CreateAttr("dev", disk.Path)
 	driver := rawDriver(element)
-	if driver.SelectAttrValue("cache", "") != "directsync" {
-		driver.CreateAttr("cache", "none")
-	}
+	driver.CreateAttr("cache", chooseCacheMode(driver))
 	return nil
+}
+
+// chooseCacheMode returns the cache mode of a volume: the requested mode, or none by default. With io=native, libvirt
+// accepts only the modes that bypass the page cache.
+//
+// The nodes do not share their page caches. QEMU 4.0 and later drop the cache during a live migration, and libvirt
+// refuses to migrate a cached disk with an older QEMU.
+func chooseCacheMode(driver *etree.Element) string {
+	mode := driver.SelectAttrValue("cache", "")
+	cached := slices.Contains([]string{"writeback", "writethrough", "unsafe"}, mode)
+	if mode == "directsync" || cached && driver.SelectAttrValue("io", "") != "native" {
+		return mode
+	}
+	return "none"
 }
 
 // useFile: a file in the home is a CD or a floppy disk, or raw. A format that can name other

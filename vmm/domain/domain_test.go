@@ -96,7 +96,6 @@ func TestAllowed(t *testing.T) {
 		require.NoError(t, err, name)
 		text, err := d.Bytes()
 		require.NoError(t, err)
-		assert.NotContains(t, string(text), "writeback", name)
 		assert.NotContains(t, string(text), "type=\"qcow2", name)
 		_, err = Read(bytes.NewReader(text), owner())
 		require.NoError(t, err, name)
