@@ -2,111 +2,120 @@ package vmm
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/beevik/etree"
 
-	"one-clvm/internal/assignment"
+	"one-clvm/internal/lazyregexp"
 	"one-clvm/internal/xmldoc"
 	"one-clvm/opennebula"
+	"one-clvm/vmm/domain"
 )
 
-// diskDocument is the disk that a call attaches, as oned would have written it into the
-// domain. The privileged end checks it, and puts the volume's device into it.
-func diskDocument(call opennebula.VMMCall, disk *opennebula.Disk, usual defaults) (string, error) {
+// diskDocument returns the XML of the disk that a call attaches, with the attributes that OpenNebula's attach_disk
+// passes. features are the FEATURES of the VM. The agent validates the XML and inserts the volume's device.
+func diskDocument(call opennebula.VMMCall, disk *opennebula.Disk, features map[string]string, rc kvmrc) (string, error) {
 	if disk == nil {
 		disk = &opennebula.Disk{}
 	}
-	device, attrs, discard := "disk", disk.Attrs, usual.discard
-	if disk.Type == "CDROM" {
-		device, discard = "cdrom", ""
+	attrs := disk.Attrs
+	attribute := func(name string) string { return cmp.Or(attrs[name], rc.get("DEFAULT_ATTACH_"+name)) }
+	device, discard := "disk", attribute("DISCARD")
+	if disk.Type == "CDROM" || disk.Type == "BLOCK_CDROM" {
+		device, discard = "cdrom", attrs["DISCARD"]
+	}
+	var thread, queues string
+	if device == "disk" && strings.HasPrefix(call.Target, "vd") {
+		thread = cmp.Or(attrs["IOTHREAD"], rc.get("DEFAULT_ATTACH_VIRTIO_BLK_IOTHREAD"))
+		queues = cmp.Or(attrs["VIRTIO_BLK_QUEUES"], features["VIRTIO_BLK_QUEUES"], rc.get("DEFAULT_ATTACH_VIRTIO_BLK_QUEUES"))
 	}
 	e := xmldoc.New("disk", "type", "file", "device", device)
-	xmldoc.Add(e, "driver", "name", "qemu", "type", "raw", "cache", attrs["CACHE"], "io", attrs["IO"], "discard", cmp.Or(attrs["DISCARD"], discard))
+	xmldoc.Add(e, "driver", "name", "qemu", "type", "raw", "cache", attribute("CACHE"), "io", attribute("IO"), "discard", discard, "iothread", thread, "queues", queues)
 	xmldoc.Add(e, "source", "file", call.File.String())
 	xmldoc.Add(e, "target", "dev", call.Target)
+	if order := attrs["ORDER"]; order != "" {
+		xmldoc.Add(e, "boot", "order", order)
+	}
 	if disk.ReadOnly {
 		xmldoc.Add(e, "readonly")
+	}
+	if strings.EqualFold(attrs["SHAREABLE"], "YES") {
+		xmldoc.Add(e, "shareable") // The agent refuses the disk, as it does at a start.
 	}
 	if secret := attrs["LUKS_SECRET"]; secret != "" {
 		xmldoc.Add(xmldoc.Add(e, "encryption", "format", "luks"), "secret", "type", "passphrase", "uuid", secret)
 	}
-	if serial := attrs["SERIAL"]; serial != "" && !hasNoSerial(call.Target, attrs["TYPE"]) {
+	if serial := notInSerial.ReplaceAllString(attrs["SERIAL"], ""); serial != "" && !hasNoSerial(call.Target, attrs["TYPE"]) {
 		xmldoc.Add(e, "serial").SetText(serial)
 	}
-	tune(e, attrs)
-	if strings.HasPrefix(call.Target, "sd") { // where oned puts disks of the SCSI controller
-		xmldoc.Add(e, "address", "type", "drive", "controller", "0", "bus", "0", "target", strconv.Itoa(call.Index), "unit", "0")
+	addIOLimits(e, attribute)
+	if strings.HasPrefix(call.Target, "sd") { // oned uses the same address on the SCSI controller.
+		xmldoc.Add(e, "address", "type", "drive", "controller", "0", "bus", "0", "target", strconv.Itoa(domain.DriveNumber(call.Target)), "unit", "0")
 	}
 	return etree.NewDocumentWithRoot(e).WriteToString()
 }
 
-// defaults are what a device has of which the template says nothing.
-type defaults struct {
-	discard, model string
-	filter         string // that keeps a guest from using addresses of others
-}
+var notInSerial = lazyregexp.New(`[^0-9a-zA-Z._-]`)
 
-// defaultsOf are those of oned's own domains and attachments (vmm_exec_kvm.conf, kvmrc). Up to 5.12 there they were
-// comments.
-func defaultsOf(release opennebula.Version) defaults {
-	if !release.AtLeast(6, 0, 0) {
-		return defaults{}
+// readAttachDefaults returns the kvmrc that has the defaults of attached devices. If the node has no kvmrc, it returns
+// the defaults that the release ships. Up to OpenNebula 5.12, those were comments.
+func (d *Driver) readAttachDefaults() (kvmrc, error) {
+	rc, found, err := readKVMRC(d.Remotes)
+	if err == nil && !found && d.Release.AtLeast(6, 0, 0) {
+		rc = "DEFAULT_ATTACH_DISCARD=unmap\n"
 	}
-	return defaults{discard: "unmap", model: "virtio"}
-}
-
-// filter is what oned's own driver gives network cards that are attached and name no filter; "" for none.
-func (d *Driver) filter() (string, error) {
-	file := filepath.Join(d.Remotes, "etc/vmm/kvm/kvmrc")
-	if !d.Release.AtLeast(5, 6, 0) {
-		file = filepath.Join(d.Remotes, "vmm/kvm/kvmrc")
+	if d.Release.AtLeast(6, 0, 0) { // oned starts a NIC without MODEL as virtio, whether or not kvmrc sets a model.
+		rc = "DEFAULT_ATTACH_NIC_MODEL=virtio\n" + rc
 	}
-	text, err := os.ReadFile(file)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("whether network cards have a filter is not known: %w", err)
-	}
-	value, _ := assignment.Find(string(text), "DEFAULT_ATTACH_NIC_FILTER")
-	return value.Text, nil
+	return rc, err
 }
 
 // hasNoSerial: oned gives none to a volume at the SCSI controller when it starts the VM, and another one
 // than before would be another disk to the guest.
 func hasNoSerial(target, kind string) bool { return strings.HasPrefix(target, "sd") && kind == "BLOCK" }
 
-// tunes are oned's limits of a disk; libvirt has them under the same names.
-var tunes = []string{
-	"TOTAL_BYTES_SEC", "READ_BYTES_SEC", "WRITE_BYTES_SEC", "TOTAL_IOPS_SEC", "READ_IOPS_SEC", "WRITE_IOPS_SEC",
-	"TOTAL_BYTES_SEC_MAX", "READ_BYTES_SEC_MAX", "WRITE_BYTES_SEC_MAX", "TOTAL_IOPS_SEC_MAX", "READ_IOPS_SEC_MAX", "WRITE_IOPS_SEC_MAX",
-	"TOTAL_BYTES_SEC_MAX_LENGTH", "READ_BYTES_SEC_MAX_LENGTH", "WRITE_BYTES_SEC_MAX_LENGTH",
-	"TOTAL_IOPS_SEC_MAX_LENGTH", "READ_IOPS_SEC_MAX_LENGTH", "WRITE_IOPS_SEC_MAX_LENGTH", "SIZE_IOPS_SEC",
-}
-
-func tune(disk *etree.Element, attrs map[string]string) {
+// addIOLimits adds the I/O limits to a disk. Like OpenNebula, it omits the combinations that libvirt rejects: a total
+// limit replaces the read and write limits, and SIZE_IOPS_SEC requires a limit on operations.
+func addIOLimits(disk *etree.Element, attribute func(name string) string) {
 	limits := xmldoc.New("iotune")
-	for _, name := range tunes {
-		if value := attrs[name]; value != "" {
-			xmldoc.Add(limits, strings.ToLower(name)).SetText(value)
+	for _, unit := range []string{"_BYTES_SEC", "_IOPS_SEC"} {
+		if attribute("TOTAL"+unit)+attribute("TOTAL"+unit+"_MAX") != "" {
+			addIOLimit(limits, "TOTAL"+unit, attribute)
+			continue
 		}
+		addIOLimit(limits, "READ"+unit, attribute)
+		addIOLimit(limits, "WRITE"+unit, attribute)
+	}
+	if attribute("TOTAL_IOPS_SEC")+attribute("READ_IOPS_SEC")+attribute("WRITE_IOPS_SEC") != "" {
+		addIOLimit(limits, "SIZE_IOPS_SEC", attribute)
 	}
 	if len(limits.Child) > 0 {
 		disk.AddChild(limits)
 	}
 }
 
+// addIOLimit adds one limit, and its burst if the burst is higher. libvirt uses OpenNebula's names in lower case.
+func addIOLimit(limits *etree.Element, name string, attribute func(name string) string) {
+	names := []string{name}
+	rate, _ := strconv.ParseInt(attribute(name), 10, 64) // libvirt rejects a rate that is not a number.
+	if burst, err := strconv.ParseInt(attribute(name+"_MAX"), 10, 64); err == nil && burst > rate {
+		names = append(names, name+"_MAX", name+"_MAX_LENGTH")
+	}
+	for _, name := range names {
+		if value := attribute(name); value != "" {
+			xmldoc.Add(limits, strings.ToLower(name)).SetText(value)
+		}
+	}
+}
+
 // nicDocument is the interface that a call attaches. What the arguments do not tell is in
 // the VM's document, which versions up to 4.14 do not give.
-func nicDocument(call opennebula.VMMCall, nic *opennebula.NIC, usual defaults) (string, error) {
+func nicDocument(call opennebula.VMMCall, nic *opennebula.NIC, rc kvmrc) (string, error) {
 	if nic == nil {
 		nic = &opennebula.NIC{}
 	}
-	target, model := cmp.Or(call.Target, nic.Target), cmp.Or(call.Model, nic.Model, usual.model)
+	target, model := cmp.Or(call.Target, nic.Target), cmp.Or(call.Model, nic.Model, rc.get("DEFAULT_ATTACH_NIC_MODEL"))
 	e := connected(call, nic, target)
 	xmldoc.Add(e, "mac", "address", call.MAC)
 	if target != "" {
@@ -118,7 +127,7 @@ func nicDocument(call opennebula.VMMCall, nic *opennebula.NIC, usual defaults) (
 	if queues := nic.Attrs["VIRTIO_QUEUES"]; model == "virtio" && queues != "" {
 		xmldoc.Add(e, "driver", "name", "vhost", "queues", queues)
 	}
-	if filter := cmp.Or(nic.Attrs["FILTER"], usual.filter); filter != "" && nic.Attrs["IP"] != "" { // as at a start
+	if filter := cmp.Or(nic.Attrs["FILTER"], rc.get("DEFAULT_ATTACH_NIC_FILTER")); filter != "" && nic.Attrs["IP"] != "" { // as at a start
 		reference := xmldoc.Add(e, "filterref", "filter", filter)
 		for _, name := range []string{"IP", "VROUTER_IP"} { // the latter is what routers have in common
 			if ip := nic.Attrs[name]; ip != "" {

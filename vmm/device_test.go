@@ -24,11 +24,11 @@ func TestDeviceAsAtAStart(t *testing.T) {
 		{"sdb", map[string]string{"TYPE": "FILE", "SERIAL": "WD-1.2"}, "<serial>WD-1.2</serial>"},
 		{"vdb", map[string]string{"LUKS_SECRET": passphrase}, `<encryption format="luks"><secret type="passphrase" uuid="` + passphrase + `"/></encryption>`},
 	} {
-		document, err := diskDocument(opennebula.VMMCall{Target: c.target}, &opennebula.Disk{Attrs: c.attrs}, defaults{})
+		document, err := diskDocument(opennebula.VMMCall{Target: c.target}, &opennebula.Disk{Attrs: c.attrs}, nil, "")
 		require.NoError(t, err)
 		assert.Contains(t, document, c.want)
 	}
-	document, err := diskDocument(opennebula.VMMCall{Target: "sdb"}, &opennebula.Disk{Attrs: map[string]string{"TYPE": "BLOCK", "SERIAL": "WD-1.2"}}, defaults{})
+	document, err := diskDocument(opennebula.VMMCall{Target: "sdb"}, &opennebula.Disk{Attrs: map[string]string{"TYPE": "BLOCK", "SERIAL": "WD-1.2"}}, nil, "")
 	require.NoError(t, err)
 	assert.NotContains(t, document, "serial", "oned writes none when it starts the VM")
 
@@ -39,15 +39,15 @@ func TestDeviceAsAtAStart(t *testing.T) {
 		"openvswitch":      `<interface type="bridge"><virtualport type="openvswitch"/><source bridge="br0"/>`,
 		"openvswitch_dpdk": `<interface type="vhostuser"><source type="unix" mode="server" path="/var/run/one/vhost-socks/one-42-1"/>`,
 	} {
-		document, err := nicDocument(call, &opennebula.NIC{BridgeType: kind}, defaults{})
+		document, err := nicDocument(call, &opennebula.NIC{BridgeType: kind}, "")
 		require.NoError(t, err)
 		assert.Contains(t, document, want)
 	}
-	document, err = nicDocument(call, &opennebula.NIC{Attrs: map[string]string{"NETWORK_MODE": "dummy"}}, defaultsOf(opennebula.Version{Major: 6}))
+	document, err = nicDocument(call, &opennebula.NIC{Attrs: map[string]string{"NETWORK_MODE": "dummy"}}, shippedDefaults(t, 6, 0))
 	require.NoError(t, err)
 	assert.Contains(t, document, `<interface type="ethernet"><mac`)
 	assert.Contains(t, document, `<model type="virtio"/>`, "as at a start")
-	document, err = nicDocument(call, nil, defaultsOf(opennebula.Version{Major: 5, Minor: 12}))
+	document, err = nicDocument(call, nil, shippedDefaults(t, 5, 12))
 	require.NoError(t, err)
 	assert.NotContains(t, document, "model", "as at a start there")
 	for _, c := range []struct {
@@ -60,7 +60,7 @@ func TestDeviceAsAtAStart(t *testing.T) {
 		{map[string]string{"IP": "10.0.0.1"}, "", unfiltered},
 		{map[string]string{"IP6": "fe80::1"}, "clean-traffic", unfiltered}, // which knows nothing of such addresses
 	} {
-		document, err := nicDocument(call, &opennebula.NIC{Attrs: c.attrs}, defaults{filter: c.usual})
+		document, err := nicDocument(call, &opennebula.NIC{Attrs: c.attrs}, kvmrc("DEFAULT_ATTACH_NIC_FILTER="+c.usual))
 		require.NoError(t, err)
 		assert.Contains(t, document, c.want)
 	}
@@ -80,6 +80,14 @@ func TestFilterOfAttachedCards(t *testing.T) {
 		require.NoError(t, os.Remove(file))
 		require.NoError(t, os.Mkdir(file, 0o755))
 		d.Stdin = strings.NewReader("<VMM_DRIVER_ACTION_DATA><VM><ID>42</ID></VM></VMM_DRIVER_ACTION_DATA>")
-		require.ErrorContains(t, d.Do(t.Context(), "attach_nic", strings.Fields("one-42 02:00:c0:a8:00:01 br0 - - one-42-1 42 node1")), "whether network cards have a filter")
+		require.ErrorContains(t, d.Do(t.Context(), "attach_nic", strings.Fields("one-42 02:00:c0:a8:00:01 br0 - - one-42-1 42 node1")), "cannot read kvmrc")
 	}
+}
+
+// shippedDefaults returns the defaults of attached devices on a node without kvmrc.
+func shippedDefaults(t *testing.T, major, minor int) kvmrc {
+	t.Helper()
+	rc, err := (&Driver{Release: opennebula.Version{Major: major, Minor: minor}, Remotes: t.TempDir()}).readAttachDefaults()
+	require.NoError(t, err)
+	return rc
 }

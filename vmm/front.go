@@ -153,21 +153,8 @@ func (d *Driver) hardware(call opennebula.VMMCall, q *Request) error {
 	}
 	q.Target, q.MAC = call.Target, call.MAC
 	switch q.Verb {
-	case cluster.VerbAttachDisk:
-		disk, _ := vm.Disk(call.File.Disk) // up to 4.14 there is no document
-		q.Device, err = diskDocument(call, disk, defaultsOf(d.Release))
-	case cluster.VerbAttachNIC:
-		q.Target = ""
-		if action.HasPCI(call.MAC) {
-			return fmt.Errorf("the network card %s is a device of the node, which does not move with the VM: attach one without PCI: %w", call.MAC, ErrNotYet)
-		}
-		usual := defaultsOf(d.Release)
-		if usual.filter, err = d.filter(); err != nil {
-			return err
-		}
-		if q.Device, err = nicDocument(call, vm.NIC(call.MAC), usual); err == nil {
-			q.Networks, err = action.NetworkDocument("")
-		}
+	case cluster.VerbAttachDisk, cluster.VerbAttachNIC:
+		err = d.describeAttachment(call, action, q)
 	case cluster.VerbDetachNIC:
 		q.Networks, err = action.NetworkDocument(call.MAC)
 	case cluster.VerbInsert:
@@ -176,6 +163,27 @@ func (d *Driver) hardware(call opennebula.VMMCall, q *Request) error {
 		q.Disk, q.SizeMiB = call.Disk, call.SizeMiB
 	case cluster.VerbResize:
 		err = resizes(vm, q)
+	}
+	return err
+}
+
+// describeAttachment fills in the XML of the disk or NIC that a call attaches.
+func (d *Driver) describeAttachment(call opennebula.VMMCall, action *opennebula.VMMAction, q *Request) error {
+	rc, err := d.readAttachDefaults()
+	if err != nil {
+		return err
+	}
+	if q.Verb == cluster.VerbAttachDisk {
+		disk, _ := action.VM.Disk(call.File.Disk) // up to 4.14 there is no document
+		q.Device, err = diskDocument(call, disk, action.VM.Features, rc)
+		return err
+	}
+	q.Target = ""
+	if action.HasPCI(call.MAC) {
+		return fmt.Errorf("the network card %s is a device of the node, which does not move with the VM: attach one without PCI: %w", call.MAC, ErrNotYet)
+	}
+	if q.Device, err = nicDocument(call, action.VM.NIC(call.MAC), rc); err == nil {
+		q.Networks, err = action.NetworkDocument("")
 	}
 	return err
 }

@@ -71,12 +71,36 @@ func (d *Domain) Attach(document string) error {
 	})
 }
 
-// complete says how many queues of an interface "auto" are, as oned's own attach does: libvirt does not know.
+// complete fills in the driver attributes that depend on the domain, as OpenNebula's own scripts do. The value "auto"
+// means one queue per vCPU.
 func (d *Domain) complete(device *etree.Element) {
-	if driver := device.SelectElement("driver"); driver != nil && strings.EqualFold(driver.SelectAttrValue("queues", ""), "auto") {
+	driver := device.SelectElement("driver")
+	if driver == nil {
+		return
+	}
+	if strings.EqualFold(driver.SelectAttrValue("queues", ""), "auto") {
 		cpus, _ := d.Uses()
 		driver.CreateAttr("queues", strconv.Itoa(cpus))
 	}
+	if device.SelectAttrValue("device", "disk") == "disk" && strings.HasPrefix(targetOf(device), "vd") {
+		d.assignIOThread(device, driver)
+	}
+}
+
+// assignIOThread assigns one of the domain's I/O threads to a virtio disk. Disks that request no thread are
+// distributed by DISK_ID.
+func (d *Domain) assignIOThread(disk, driver *etree.Element) {
+	threads, _ := strconv.Atoi(textOf(d.doc.Root(), "iothreads")) // 0 if the domain has none
+	if threads <= 0 {
+		driver.RemoveAttr("iothread")
+		return
+	}
+	thread := number(driver, "iothread")
+	if thread <= 0 {
+		id, _ := d.owner.disk(sourceOf(disk)) // Attach refuses a disk of another VM.
+		thread = max(id, 0)%threads + 1
+	}
+	driver.CreateAttr("iothread", strconv.Itoa(min(thread, threads)))
 }
 
 // readDevice is the element of what is attached.

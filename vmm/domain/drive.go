@@ -27,7 +27,7 @@ func spreadDrives(root *etree.Element) {
 		var displaced []*etree.Element
 		for _, target := range root.FindElements("devices/disk/target[@bus='" + kind + "']") {
 			disk := target.Parent()
-			wanted := placeOn(kind, letters(target.SelectAttrValue("dev", "")))
+			wanted := placeOn(kind, DriveNumber(target.SelectAttrValue("dev", "")))
 			if address := disk.SelectElement("address"); address != nil {
 				wanted = place{number(address, "controller"), number(address, "bus"), number(address, "unit")}
 			} else if taken[wanted] {
@@ -44,8 +44,8 @@ func spreadDrives(root *etree.Element) {
 	}
 }
 
-// letters is the number of a disk by its name: 0 for sda, 26 for sdaa.
-func letters(target string) int {
+// DriveNumber returns the number of a disk by its target: 0 for sda, 26 for sdaa.
+func DriveNumber(target string) int {
 	n := 0
 	for _, letter := range target[2:] {
 		n = n*26 + int(letter-'a') + 1
