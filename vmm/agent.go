@@ -116,6 +116,9 @@ func (a *Agent) prepare(ctx context.Context, q Request, log func(string, ...any)
 	if a.Config.Xen == "" {
 		x.Inspect = func(ctx context.Context) (cluster.Hardware, error) { return a.virsh().Inspect(ctx, order.Service) }
 		x.There = func(ctx context.Context, node string) cluster.Domain { return a.there(ctx, order.Service.Name, node) }
+		if order.Verb == cluster.VerbShutdown {
+			a.applyShutdownSettings(ctx, &order, log)
+		}
 		return x, order, nil
 	}
 	x.Checkpoint = job.checkpoint // and no There: xl and xm know their own node alone

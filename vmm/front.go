@@ -102,6 +102,7 @@ func (d *Driver) Do(ctx context.Context, verb string, argv []string) error {
 // request is made of a call alone: what is in force on the node is not known here.
 func (d *Driver) request(ctx context.Context, call opennebula.VMMCall) (Request, error) {
 	q := d.patience()
+	q.Shutdown = d.readShutdownTimeout()
 	q.Verb, q.VM, q.DS, q.Node, q.To = cluster.Verb(call.Verb), call.VM, call.File.Datastore, call.Host, call.To
 	if call.File.Base != "" {
 		q.Home = call.File.Home()

@@ -50,3 +50,13 @@ func (rc kvmrc) get(name string) string {
 
 // isEnabled reports whether a variable is set to yes.
 func (rc kvmrc) isEnabled(name string) bool { return strings.EqualFold(rc.get(name), "yes") }
+
+// loadKVMRC returns this node's kvmrc. It logs an error and returns no settings if the file is unreadable, because
+// a VM must still stop and migrate.
+func (a *Agent) loadKVMRC(log func(string, ...any)) kvmrc {
+	rc, _, err := readKVMRC(filepath.Join("/", a.Config.Root, a.Config.Remotes))
+	if err != nil {
+		log("%v", err)
+	}
+	return rc
+}

@@ -89,12 +89,13 @@ func aloneRunning(o Order, s State) (Plan, error) {
 }
 
 // ask is a shutdown by the guest itself, until a goal is reached. One that is just booting does not hear the
-// power button, so it is pressed twice. Where the manager insists, a guest that ignores it is destroyed.
+// power button, so it is pressed twice. A guest that ignores the button is destroyed if the manager or the order
+// requires that.
 func ask(o Order, s State, goal Goal) []Step {
 	press := Step{Action: Ask, Enough: Off}
 	wait := await(goal, "", o.Service.Patience.Shutdown)
 	wait.Halfway = []Step{press}
-	if s.Manager.Insists {
+	if s.Manager.Insists || o.DestroyOnTimeout {
 		wait.Instead = []Step{{Action: Destroy, Enough: Off}, await(goal, "", o.Service.Patience.Settle)}
 	}
 	return []Step{press, wait}

@@ -15,6 +15,7 @@ type Hardware struct {
 	// CPUsNow and MemoryMiBNow are what it has; 0 unknown.
 	CPUsNow      int
 	MemoryMiBNow int64
+	ACPI         bool // the domain has a power button; reported by libvirt only
 }
 
 // Device is the disk or the NIC that a verb is about: Target or MAC says which.

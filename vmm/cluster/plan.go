@@ -45,6 +45,9 @@ type Order struct {
 	AutoConverge string
 	Compressed   bool
 
+	// DestroyOnTimeout makes a shutdown destroy a guest that is still running after Patience.Shutdown.
+	DestroyOnTimeout bool
+
 	Device    Device // of the verbs that change the hardware
 	SizeMiB   int64  // of resize_disk
 	CPUs      int    // of resize; 0 as it is

@@ -41,6 +41,7 @@ func parseHardware(text []byte) (cluster.Hardware, error) {
 		h.CPUsNow, _ = strconv.Atoi(vcpu.SelectAttrValue("current", strconv.Itoa(h.CPUs)))
 	}
 	h.MemoryMiB, h.MemoryMiBNow = mebibytes(root, "memory"), mebibytes(root, "currentMemory")
+	h.ACPI = root.FindElement("features/acpi") != nil
 	return h, nil
 }
 
