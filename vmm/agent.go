@@ -37,6 +37,8 @@ type Agent struct {
 	// Peer is the argument vector of another node's privileged end, where stops may leave something to do
 	// (Pacemaker's resource agent); nil elsewhere.
 	Peer func(host string) []string
+	// StartDetached starts this program with the given arguments, and does not wait for the process.
+	StartDetached func(ctx context.Context, args ...string) error
 }
 
 // Serve reads a request from in, carries it out, and tells on out what happens. Its error
@@ -92,7 +94,11 @@ func (a *Agent) perform(ctx context.Context, q Request, log func(string, ...any)
 		a.recallOn(ctx, q, log)
 	}
 	defer a.watchTPMs(ctx, order.Service.Name, log)
-	return "", x.Do(ctx, order)
+	done, err := x.Execute(ctx, order)
+	if err == nil && interruptsGuest(done) {
+		a.startClockSync(ctx, order.Service.Name, order.To, log)
+	}
+	return "", err
 }
 
 // prepare checks what the verb is about, and has it ready to be carried out. Nothing is

@@ -67,6 +67,8 @@ type node struct {
 	phaseLimit time.Duration // of what libvirt's hook runs; 0 its own
 	documents  []string      // that they got
 
+	rootFiles map[string]string // further files below the resource agent's root
+
 	record string       // libvirt's of the domain that is emulated
 	proc   string       // of the last root
 	tick   func() error // what happens while somebody waits
@@ -318,6 +320,10 @@ func (n *node) root(t *testing.T) string {
 	n.proc = filepath.Join(root, "proc")
 	records := filepath.Join(root, "run/libvirt/qemu")
 	require.NoError(t, os.MkdirAll(records, 0o755))
+	for name, text := range n.rootFiles {
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(root, name)), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o644))
+	}
 	for i, line := range n.processes {
 		dir := filepath.Join(root, "proc", strconv.Itoa(i+1))
 		require.NoError(t, os.MkdirAll(dir, 0o755))
@@ -379,7 +385,7 @@ func (n *node) Sleep(_ context.Context, d time.Duration) error {
 
 func (n *node) agent() *Agent {
 	return &Agent{
-		Config: n.config(), Groups: []string{"vg-one"}, Agents: n, Runner: n, Clock: n,
+		Config: n.config(), Groups: []string{"vg-one"}, Agents: n, Runner: n, Clock: n, StartDetached: n.startDetached,
 		Stack: func(document func() (string, error)) (cluster.Stack, error) {
 			return &standalone.Stack{Hypervisor: &virsh.Client{Runner: n, MigrationURI: n.config().MigrationURI, Document: document}}, nil
 		},

@@ -133,6 +133,7 @@ func (c *resourceCall) migrateFrom(ctx context.Context) error {
 	if status := c.monitor(ctx); status != ocfSuccess {
 		return fmt.Errorf("%s did not arrive", c.service.Name)
 	}
+	c.job.startClockSync(ctx, c.service.Name, Here, c.log)
 	ctx, cancel := context.WithTimeout(ctx, max(min(c.leftToTry(), letting), time.Second))
 	defer cancel()
 	if err := c.leave(ctx, settling, c.due()); err != nil {

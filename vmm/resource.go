@@ -59,6 +59,8 @@ type Resource struct {
 	Stderr       io.Writer // what Pacemaker logs
 	// Peer is the argument vector of another node's privileged end.
 	Peer func(host string) []string
+	// StartDetached starts this program with the given arguments, and does not wait for the process.
+	StartDetached func(ctx context.Context, args ...string) error
 }
 
 // Do is one call. It returns the exit status.
@@ -229,7 +231,7 @@ func (r *Resource) request(vm int) (Request, error) {
 }
 
 func (r *Resource) agent() *Agent {
-	a := &Agent{Config: r.Config, Groups: r.Groups, Agents: r.Agents, Runner: r.Runner, Clock: r.Clock}
+	a := &Agent{Config: r.Config, Groups: r.Groups, Agents: r.Agents, Runner: r.Runner, Clock: r.Clock, StartDetached: r.StartDetached}
 	a.Config.Root = r.Root
 	return a
 }

@@ -38,7 +38,7 @@ func (n *node) call(t *testing.T, action string, change map[string]string) (stat
 	}
 	var out bytes.Buffer
 	r := &Resource{Config: n.config(), Groups: n.groups(), Root: n.root(t), Agents: n, Runner: behind{n, t}, Clock: n, Env: func(name string) string { return env[name] }, Stdout: &bytes.Buffer{}, Stderr: &out,
-		Peer: func(host string) []string { return []string{"ssh", host} }}
+		Peer: func(host string) []string { return []string{"ssh", host} }, StartDetached: n.startDetached}
 	if n.unconfigured != nil {
 		r.Config, r.Groups, r.Unconfigured = Config{Hypervisor: "qemu:///system", HomeBases: []string{"/var/lib/one/datastores"}}, nil, n.unconfigured
 	}

@@ -42,7 +42,8 @@ func runAgent(ctx context.Context, _ []string, io command.Stdio) int {
 	warnDriver := func(text string) { _ = json.NewEncoder(io.Out).Encode(vmm.Line{Log: text, Warn: true}) } // Serve notices a lost driver
 	a := &vmm.Agent{
 		Config: config, Groups: cfg.List("ALLOWED_VGS"), Agents: volumeAgents(cfg, warnDriver), Runner: runner, Clock: clock.Real{},
-		Stack: func(document func() (string, error)) (cluster.Stack, error) { return stack(cfg, runner, document) },
+		StartDetached: startDetached(programs(), run.HasSystemd()),
+		Stack:         func(document func() (string, error)) (cluster.Stack, error) { return stack(cfg, runner, document) },
 	}
 	if name == pacemaker.Name {
 		a.Peer = peerArgv(cfg)
@@ -62,6 +63,7 @@ func runResource(ctx context.Context, config string, runner run.Runner, argv []s
 	}
 	r.Config, r.Groups = settings(cfg), cfg.List("ALLOWED_VGS")
 	r.Agents, r.Peer = volumeAgents(cfg, warnLocally(io)), peerArgv(cfg)
+	r.StartDetached = startDetached(runner, run.HasSystemd())
 	return r.Do(ctx, argv[0])
 }
 
@@ -218,13 +220,20 @@ func libvirtHook(config string, io command.Stdio) (*vmm.LibvirtHook, error) {
 	}, nil
 }
 
-// later starts the command networks of this program, which outlives its caller: as a unit where
-// systemd runs, whose journal has what it says; else in a session of its own.
+// later returns a function that starts the command networks of this program in the background.
 func later(runner run.Runner, systemd bool) func(ctx context.Context, phase, name string) error {
 	return func(ctx context.Context, phase, name string) error {
+		return startDetached(runner, systemd)(ctx, "networks", phase, name)
+	}
+}
+
+// startDetached returns a function that starts a command of this program, which outlives its caller. With systemd,
+// the command runs as a unit and its output goes to the journal. Without systemd, it runs in its own session.
+func startDetached(runner run.Runner, systemd bool) func(ctx context.Context, args ...string) error {
+	return func(ctx context.Context, args ...string) error {
 		ctx, cancel := context.WithTimeout(ctx, starting)
 		defer cancel()
-		_, err := runner.Run(ctx, run.Detached(systemd, installed, "networks", phase, name))
+		_, err := runner.Run(ctx, run.Detached(systemd, append([]string{installed}, args...)...))
 		return err
 	}
 }
@@ -241,6 +250,25 @@ func runNetworks(ctx context.Context, argv []string, io command.Stdio) int {
 	if err != nil {
 		fmt.Fprintln(io.Err, opennebula.Sanitize(err.Error()))
 		return 1
+	}
+	return 0
+}
+
+// runSyncClock sets the clock of a guest that has resumed or migrated. It exits with 0 even if the guest has no agent,
+// because systemd would otherwise keep a failed unit for each such guest.
+func runSyncClock(ctx context.Context, argv []string, io command.Stdio) int {
+	cfg, err := cxmrc.LoadAgent(cxmrc.AgentPath)
+	if err != nil {
+		fmt.Fprintln(io.Err, err)
+		return 1
+	}
+	node := vmm.Here
+	if len(argv) > 1 {
+		node = argv[1]
+	}
+	a := &vmm.Agent{Config: settings(cfg), Runner: programs(), Clock: clock.Real{}}
+	if err := a.SyncClock(ctx, argv[0], node); err != nil {
+		fmt.Fprintln(io.Err, opennebula.Sanitize(err.Error()))
 	}
 	return 0
 }

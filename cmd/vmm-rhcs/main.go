@@ -114,6 +114,7 @@ var entrances = []entry{
 		}},
 	{"choose-driver", "Prints the driver of the VM whose action data is on standard input: rhcs or kvm.", 0, 0, runChooseDriver},
 	{"networks post|clean DOMAIN", "What that hook leaves behind for network drivers.", 2, 2, runNetworks},
+	{vmm.SyncClockCommand + " DOMAIN [NODE]", "Sets a guest's clock; started in the background after a resume or a migration.", 1, 2, runSyncClock},
 	{"peer", "Serves another node's live migration; the forced SSH command of MIGRATION_KEY.", 0, 0, runPeer},
 }
 

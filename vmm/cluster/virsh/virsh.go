@@ -42,14 +42,25 @@ func (v *Client) State(ctx context.Context, s cluster.Service) (state cluster.Do
 // Active are the names of the domains that hold disks on a node: not those that are only
 // defined. The node is this one with "".
 func (v *Client) Active(ctx context.Context, hypervisor, node string) ([]string, error) {
-	if node != "" {
-		hypervisor = strings.ReplaceAll(v.MigrationURI, "%s", node)
-	}
-	res, err := v.Runner.Run(ctx, run.Cmd{Path: "virsh", Args: []string{"-c", hypervisor, "list", "--name"}, Reads: true})
+	res, err := v.Runner.Run(ctx, run.Cmd{Path: "virsh", Args: []string{"-c", v.chooseURI(hypervisor, node), "list", "--name"}, Reads: true})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrHypervisor, err)
 	}
 	return strings.Fields(string(res.Stdout)), nil
+}
+
+// SyncClock makes the guest agent of a domain set the guest's clock. The node is this one with "".
+func (v *Client) SyncClock(ctx context.Context, hypervisor, node, name string) error {
+	_, err := v.Runner.Run(ctx, run.Cmd{Path: "virsh", Args: []string{"-c", v.chooseURI(hypervisor, node), "domtime", name, "--sync"}})
+	return err
+}
+
+// chooseURI returns the URI of another node's libvirt, or hypervisor if node is "".
+func (v *Client) chooseURI(hypervisor, node string) string {
+	if node == "" {
+		return hypervisor
+	}
+	return strings.ReplaceAll(v.MigrationURI, "%s", node)
 }
 
 // Saved is the document of the domain whose memory is in a file.

@@ -90,7 +90,7 @@ func (d Domain) Change(command string, argv []string, stdin string) error {
 			return fmt.Errorf("No interface with MAC address %s was found", argv[2]) //nolint:staticcheck // libvirt's words
 		}
 		devices.RemoveChild(nic)
-	case "reboot", "reset", "setmem", "setvcpus", "blockresize":
+	case "reboot", "reset", "setmem", "setvcpus", "blockresize", "domtime":
 	default:
 		return fmt.Errorf("unknown command: '%s'", strings.TrimSpace(command))
 	}
