@@ -67,6 +67,8 @@ var Agent = Registry{
 		Doc: "Further options of virsh migrate, separated by blanks."},
 	{Name: "REMOTES", Kind: KindPath, Default: "/var/tmp/one",
 		Doc: "Where OpenNebula's scripts are on this node. OWNER runs the network drivers' (vnm/) for VMs that a cluster starts or moves by itself."},
+	{Name: "ON_GUEST_SHUTDOWN", Kind: KindEnum, Default: "poweroff", Choices: []string{"poweroff", "restart"},
+		Doc: "What Pacemaker does with a VM whose guest powers itself off on this node. poweroff: the VM stays off, and OpenNebula shows POWEROFF. restart: the VM starts again, as it does after a crash."},
 	{Name: "PACEMAKER_AFTER", Kind: KindName, Default: "", Optional: true,
 		Doc: "Resource of Pacemaker that a VM needs where it runs, and that is started before it: the clone that mounts the system datastore."},
 }

@@ -67,6 +67,7 @@ type node struct {
 	phaseLimit time.Duration // of what libvirt's hook runs; 0 its own
 	documents  []string      // that they got
 
+	restarts  bool              // ON_GUEST_SHUTDOWN=restart
 	rootFiles map[string]string // further files below the resource agent's root
 
 	record string       // libvirt's of the domain that is emulated
@@ -100,7 +101,7 @@ func (n *node) config() Config {
 	if n.first != "" {
 		bases = []string{n.first, n.base}
 	}
-	return Config{HomeBases: bases, Hypervisor: "qemu:///system", MigrationURI: "qemu+ssh://%s/system", LockDir: filepath.Join(n.base, "locks"), Remotes: "/var/tmp/one", Owner: "oneadmin", Root: filepath.Join(n.base, "root")}
+	return Config{HomeBases: bases, Hypervisor: "qemu:///system", MigrationURI: "qemu+ssh://%s/system", LockDir: filepath.Join(n.base, "locks"), Remotes: "/var/tmp/one", Owner: "oneadmin", Root: filepath.Join(n.base, "root"), RestartsAfterShutdown: n.restarts}
 }
 
 // death is that of the process: nothing is taken back.

@@ -63,7 +63,7 @@ func (d *Driver) Monitor(ctx context.Context, probe Probe) error {
 	if survey.Clustered {
 		missing = "UNKNOWN" // the cluster may have it on another node, or be about to start it
 	}
-	_, err = io.WriteString(d.Stdout, d.status(survey.here(), nil, missing))
+	_, err = io.WriteString(d.Stdout, d.status(survey.here(), survey.poweredOff(), missing))
 	return err
 }
 
@@ -83,8 +83,8 @@ const syncTime = 3 * time.Minute
 // The VMs in stopped are reported once after each full report. Within a full report, oned would list a stopped VM
 // that has left the host as a zombie.
 func (d *Driver) status(sights, stopped []opennebula.VMSight, missing string) string {
-	if d.StatusDir == "" {
-		return opennebula.StatusProbe(sights, missing)
+	if d.StatusDir == "" { // Each report is a full report.
+		return opennebula.StatusProbe(slices.Concat(sights, stopped), missing)
 	}
 	file, clients := filepath.Join(d.StatusDir, "status_rhcs.json"), map[int]told{}
 	_ = publish.ReadJSON(file, &clients) // else all is told once more
@@ -158,6 +158,16 @@ func (d *Driver) printPoll(call opennebula.VMMCall, survey *Survey) error {
 func (s *Survey) here() (out []opennebula.VMSight) {
 	for _, sight := range s.VMs {
 		if sight.Here {
+			out = append(out, sight.opennebula())
+		}
+	}
+	return out
+}
+
+// poweredOff returns the VMs whose guests have powered off on this node.
+func (s *Survey) poweredOff() (out []opennebula.VMSight) {
+	for _, sight := range s.VMs {
+		if sight.PoweredOff && !sight.Busy {
 			out = append(out, sight.opennebula())
 		}
 	}

@@ -66,7 +66,8 @@ func (k KVMStatus) Print(ctx context.Context) error {
 
 // formatStatus returns the part of the report that does not come from OpenNebula's probe.
 func (k KVMStatus) formatStatus(survey *Survey, stock stockVMs) string {
-	var sights, stopped []opennebula.VMSight
+	var sights []opennebula.VMSight
+	stopped := survey.poweredOff()
 	missing := "POWEROFF"
 	for _, s := range survey.VMs {
 		if s.Resource {

@@ -79,6 +79,9 @@ type Config struct {
 	Remotes        string // OpenNebula's scripts on this node
 	Owner          string // user that runs them
 	Root           string // "" outside of tests: where libvirt's own files are
+
+	// RestartsAfterShutdown makes Pacemaker restart a guest that has powered itself off.
+	RestartsAfterShutdown bool
 }
 
 const (

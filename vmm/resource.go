@@ -408,6 +408,9 @@ func (c *resourceCall) monitor(ctx context.Context) int {
 		}
 		switch state {
 		case cluster.Absent:
+			if c.keepsPoweredOff(ctx) {
+				return ocfSuccess // Pacemaker stops the disabled resource, and records no failure.
+			}
 			return c.notRunning()
 		case cluster.Crashed:
 			c.reason(fmt.Errorf("domain %s is crashed", c.service.Name))

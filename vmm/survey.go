@@ -32,6 +32,8 @@ type Sight struct {
 
 	Resource bool `json:"resource,omitempty"` // the VM is a resource of the cluster
 	Busy     bool `json:"busy,omitempty"`     // a driver action on the VM is in progress or has just ended
+	// PoweredOff is true if the guest has powered off on this node and the cluster has no resource for the VM.
+	PoweredOff bool `json:"powered_off,omitempty"`
 }
 
 // lately is how long after a verb nothing is concluded from what is seen of its VM: oned may not
@@ -94,6 +96,9 @@ func (a *Agent) survey(ctx context.Context, q Request, log func(string, ...any))
 			sight.CPU = cpu
 		}
 		out.VMs = append(out.VMs, sight)
+	}
+	if clustered {
+		out.VMs = append(out.VMs, a.collectPoweredOff(ctx, q, seen, domains, log)...)
 	}
 	return out, a.addBusy(out, began)
 }

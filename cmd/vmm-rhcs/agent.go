@@ -75,6 +75,7 @@ func settings(cfg *cxmrc.Config) vmm.Config {
 		HomeBases: cfg.List("HOME_BASE"), Hypervisor: cfg.String("LIBVIRT_URI"), MigrationURI: cfg.MigrationURI(),
 		MigrateOptions: cfg.List("MIGRATE_OPTIONS"), After: cfg.String("PACEMAKER_AFTER"), LockDir: cfg.String("LOCK_DIR"),
 		XenFiles: cfg.String("CFG_DIR"), Remotes: cfg.String("REMOTES"), Owner: cfg.String("OWNER"),
+		RestartsAfterShutdown: cfg.String("ON_GUEST_SHUTDOWN") == "restart",
 	}
 }
 

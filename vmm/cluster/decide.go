@@ -38,6 +38,8 @@ func Decide(o Order, s State) (Plan, error) {
 		return decideRestore(o, s)
 	case VerbMigrate:
 		return decideMigrate(o, s)
+	case VerbRemove:
+		return decideRemove(o, s)
 	}
 	return Plan{}, fmt.Errorf("%s: %w: no such verb", o.Verb, ErrRefused)
 }
@@ -120,6 +122,15 @@ func (s State) hypervisorAnswers(o Order) error {
 func removal(o Order) []Step {
 	p := o.Service.Patience
 	return []Step{await(Stopped, "", p.Stop+p.Settle), {Action: Forget, Unless: Clean, Enough: Stopped}, {Action: Remove}}
+}
+
+// decideRemove returns the plan that removes a disabled resource. It never stops a VM.
+func decideRemove(o Order, s State) (Plan, error) {
+	c := s.Service
+	if !c.Defined || !c.Stopped || len(c.Running) > 0 || c.Pending != "" || s.Domain != Absent {
+		return Plan{}, refuse("%s is not a resource that is disabled and stopped", o.Service.Name)
+	}
+	return Plan{Steps: removal(o)}, nil
 }
 
 // decideStart: define, and wait for the hypervisor's word. A start that fails leaves no

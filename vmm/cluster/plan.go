@@ -20,6 +20,9 @@ const (
 	VerbRestore  Verb = "restore"
 	VerbMigrate  Verb = "migrate"
 
+	// VerbRemove removes a resource that is disabled and has stopped. OpenNebula has no such action.
+	VerbRemove Verb = "remove"
+
 	VerbAttachDisk Verb = "attach_disk"
 	VerbDetachDisk Verb = "detach_disk"
 	VerbAttachNIC  Verb = "attach_nic"

@@ -105,7 +105,7 @@ func (p *Stack) Commands(o cluster.Order, s cluster.Step) ([]cluster.Command, er
 	case cluster.Define:
 		return change("configuration", true, definition(o.Service, s.Node))
 	case cluster.Disable:
-		return change("resources", false, with(name, "target-role", "Stopped"))
+		return disable(name)
 	case cluster.Freeze:
 		return change("resources", true, frozen(name, s.Until))
 	case cluster.Thaw:
@@ -124,4 +124,15 @@ func (p *Stack) Commands(o cluster.Order, s cluster.Step) ([]cluster.Command, er
 		return remove(name), nil
 	}
 	return p.Virsh.Commands(o, s)
+}
+
+// Disable makes Pacemaker stop a resource and keep it stopped. It does not wait for the stop.
+func (p *Stack) Disable(ctx context.Context, name string) error {
+	commands, err := disable(name)
+	return p.apply(ctx, commands, err)
+}
+
+// disable returns the commands that disable a resource.
+func disable(name string) ([]cluster.Command, error) {
+	return change("resources", false, with(name, "target-role", "Stopped"))
 }
