@@ -40,7 +40,7 @@ var Driver = Registry{
 	{Name: "TRANSFER_COMPRESSION", Kind: KindEnum, Default: "auto", Choices: []string{"auto", "always", "never"},
 		Doc: "Whether what travels between the front-end and a node is compressed on its way. auto: while the link is slower than the processors."},
 	{Name: "SHUTDOWN_TIMEOUT", Kind: KindInt, Default: "300", Min: 1, Max: day,
-		Doc: "Seconds that a guest may take to shut down."},
+		Doc: "Seconds that a guest may take to shut down. If it is not set here, SHUTDOWN_TIMEOUT in OpenNebula's kvmrc takes precedence over the default."},
 	{Name: "BLOCK_SIZE", Kind: KindSize, Default: "1M", Min: 4 << 10, Max: 64 << 20,
 		Doc: "Not used any more: the suite finds its own. Accepted so that old files remain valid."},
 	{Name: "DEFAULT_FSTYPE", Kind: KindFSType, Default: "ext4", Datastore: true,
