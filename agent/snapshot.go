@@ -90,7 +90,7 @@ func (c *session) snapshotRequest(origin lvm.Volume, name string, tags lvm.Tags)
 	if c.req.Space != wholeSpace {
 		space = max(origin.Size/wholeSpace*int64(c.req.Space), lvm.SnapshotChunk)
 	}
-	return lvm.SnapshotRequest{Name: name, Origin: origin.Name, Space: space, Tags: tags.With(origin.Tags.Of(lvm.TagFSType)...)}
+	return lvm.SnapshotRequest{Name: name, Origin: origin.Name, Space: space, Tags: tags.With(origin.Tags.Of(lvm.TagFSType)...), Quiesced: c.req.Freeze != ""}
 }
 
 func (c *session) snapshotTags(disk lvm.Volume) lvm.Tags {

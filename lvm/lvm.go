@@ -165,6 +165,9 @@ type SnapshotRequest struct {
 	// every block of the origin, so that the snapshot never becomes invalid.
 	Space int64
 	Tags  Tags // set by the very command that creates the snapshot
+	// Quiesced means that the caller has stopped the writes to the origin. A file-backed VG then copies an origin that
+	// is open, and returns ErrInUse if the origin is written nevertheless.
+	Quiesced bool
 }
 
 // SnapshotChunk is the unit in bytes in which a snapshot keeps blocks of its origin. A

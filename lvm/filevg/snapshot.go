@@ -8,7 +8,7 @@ import (
 )
 
 // Snapshot implements lvm.Group with a full copy: without device-mapper nothing keeps the
-// old blocks of a volume that is written to. Therefore the origin may not be in use, and
+// old blocks of a volume that is written to. Therefore the origin may be in use only if it is quiesced, and
 // the snapshot always has space for everything.
 func (g *Group) Snapshot(ctx context.Context, req lvm.SnapshotRequest) (v lvm.Volume, err error) {
 	err = g.change(ctx, "snapshot", req.Name, func(s *session) error {
@@ -25,7 +25,7 @@ func (g *Group) Snapshot(ctx context.Context, req lvm.SnapshotRequest) (v lvm.Vo
 		if err := s.soil(); err != nil {
 			return err
 		}
-		if err := copyRange(s.ctx, s.path(pvFile), s.meta.bytes(origin), s.meta.bytes(record).Offset); err != nil {
+		if err := s.copyOrigin(origin, record, req.Quiesced); err != nil {
 			return fmt.Errorf("copy %s: %w", req.Origin, err)
 		}
 		if _, err := s.originOf(req); err != nil { // a VM may have opened the origin during the copy
@@ -43,6 +43,30 @@ func (g *Group) Snapshot(ctx context.Context, req lvm.SnapshotRequest) (v lvm.Vo
 	return v, err
 }
 
+// copyOrigin copies an origin to the extents of its snapshot. For a quiesced origin, it returns lvm.ErrInUse if the
+// kernel has counted a write, because the copy would then not be of one point in time.
+func (s *session) copyOrigin(origin, snapshot volumeRecord, quiesced bool) error {
+	copyAll := func() error {
+		return copyRange(s.ctx, s.path(pvFile), s.meta.bytes(origin), s.meta.bytes(snapshot).Offset)
+	}
+	if !quiesced {
+		return copyAll()
+	}
+	device := s.loops[origin.UUID].name()
+	before, err := readWriteCounters(sysBlock, device)
+	if err != nil {
+		return err
+	}
+	if err := copyAll(); err != nil {
+		return err
+	}
+	after, err := readWriteCounters(sysBlock, device)
+	if err == nil && (after != before || after.inFlight != "0") {
+		err = fmt.Errorf("%w: it was written during the copy; use FS_FREEZE=SUSPEND, or power the VM off", lvm.ErrInUse)
+	}
+	return err
+}
+
 // originOf is the volume that the request wants a snapshot of, if it can have one now.
 func (s *session) originOf(req lvm.SnapshotRequest) (volumeRecord, error) {
 	origin, err := s.shown(req.Origin)
@@ -55,7 +79,7 @@ func (s *session) originOf(req lvm.SnapshotRequest) (volumeRecord, error) {
 		return volumeRecord{}, fmt.Errorf("%w: %s is a snapshot itself", lvm.ErrSnapshots, req.Origin)
 	case origin.Mode != lvm.Exclusive:
 		return volumeRecord{}, fmt.Errorf("of %s: %w: it is %s", req.Origin, lvm.ErrNotExclusive, origin.Mode)
-	case origin.Open:
+	case origin.Open && !req.Quiesced:
 		return volumeRecord{}, fmt.Errorf("of %s: %w: a volume group in files has snapshots only of what is not in use", req.Origin, lvm.ErrInUse)
 	}
 	return s.existing(req.Origin)
