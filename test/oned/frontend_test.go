@@ -162,8 +162,8 @@ func (s *site) installFrontEnd(what ...string) {
 	s.tuneOned()
 }
 
-// installOneCLVM installs the named parts of one-clvm on this machine and runs "tm-clvm setup frontend".
-func (s *site) installOneCLVM(what ...string) {
+// installFiles installs or upgrades the files of the named parts of one-clvm on this machine.
+func (s *site) installFiles(what ...string) {
 	if s.location == "" {
 		install := []string{"-i"}
 		for _, name := range append(what, "common") {
@@ -175,6 +175,11 @@ func (s *site) installOneCLVM(what ...string) {
 	} else {
 		s.typed(run.Cmd{Path: "make", Args: []string{"-C", s.checkout, "install", "WHAT=" + strings.Join(what, " "), "ONE_LOCATION=" + s.location}, Env: os.Environ()})
 	}
+}
+
+// installOneCLVM installs the named parts of one-clvm on this machine and runs "tm-clvm setup frontend".
+func (s *site) installOneCLVM(what ...string) {
+	s.installFiles(what...)
 	settings := "VG_NAME=\"" + cluster.Group + "\"\n"
 	if s.location != "" {
 		state := s.variable + "/one-clvm"

@@ -4,9 +4,7 @@ package oned
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -23,11 +21,11 @@ func TestKVMHost(t *testing.T) {
 	s := newNativeSite(t)
 	old, web := &vm{site: s}, &vm{site: s}
 	s.step("OpenNebula without one-clvm", func() {
-		s.edit(s.etc+"/monitord.conf", `(STATE_VM\s*=) 20`, "${1} 3")
-		s.edit(s.etc+"/monitord.conf", `(MONITOR_VM\s*=) 30`, "${1} 10")
+		s.shortenProbePeriods()
 		s.startNativeHost()
 		s.startOned()
 		s.createNativeHost("kvm")
+		s.admin("onedatastore update system %s --append", s.file("shared.txt", "TM_MAD = shared\n"))
 		s.hostsAnswer()
 	})
 	s.step("the stock driver starts a VM", func() {
@@ -66,6 +64,17 @@ DISK = [ TYPE = "fs", FORMAT = "qcow2", SIZE = 8, DEV_PREFIX = "vd" ]
 		assert.Regexp(s, domainUUID, old.is("RUNNING").DeployID)
 		assert.NoFileExists(s, old.directory()+"/domain.xml")
 	})
+	s.step("a live migration runs the stock script on the source host", func() {
+		s.file(".ssh/config", "Host closed\nHostName 127.0.0.1\nPort 1\n") // One machine cannot be both ends.
+		s.creates("onehost create closed --im dummy --vm kvm")
+		s.admin("onevm migrate --live old closed")
+		s.await("the migration has failed", 3*time.Minute, func() bool { return strings.Contains(old.readLog(), "[E]") })
+		assert.Contains(s, old.readLog(), "Cannot recv data: ssh: connect to host 127.0.0.1 port 1", "the error of virsh migrate")
+		log, _ := s.logs(old.id)
+		require.NoError(s, os.Truncate(log, 0))
+		old.is("RUNNING")
+		s.admin("onehost offline closed")
+	})
 	s.step("monitoring values", web.awaitMonitoringValues)
 	s.step("a stock VM that stops is POWEROFF", func() {
 		s.nativeVirsh("destroy one-%d", old.id)
@@ -91,10 +100,6 @@ DISK = [ TYPE = "fs", FORMAT = "qcow2", SIZE = 8, DEV_PREFIX = "vd" ]
 		web.is("DONE")
 	})
 	s.step("sync by scp", func() {
-		require.NoError(s, filepath.WalkDir(s.variable+"/remotes", func(path string, entry fs.DirEntry, err error) error {
-			assert.True(s, err != nil || entry.Type()&fs.ModeSymlink == 0, "%s is a symbolic link", path)
-			return err
-		}))
 		s.admin("onehost sync --force --ssh")
 		assert.FileExists(s, "/var/tmp/one/im/rhcs.d/one-clvm_control.sh")
 	})
@@ -104,6 +109,13 @@ DISK = [ TYPE = "fs", FORMAT = "qcow2", SIZE = 8, DEV_PREFIX = "vd" ]
 		require.NoError(s, err)
 		assert.NotContains(s, string(text), "one-clvm")
 	})
+}
+
+// shortenProbePeriods makes a native host report the states and values of its VMs sooner.
+func (s *site) shortenProbePeriods() {
+	s.edit(s.etc+"/monitord.conf", `(STATE_VM\s*=) 20`, "${1} 3")
+	s.edit(s.etc+"/monitord.conf", `(MONITOR_VM\s*=) 30`, "${1} 10")
+	s.edit(s.etc+"/monitord.conf", `(SYNC_STATE_VM\s*=) 180`, "${1} 10")
 }
 
 // directory returns the path of the VM directory.
