@@ -2,6 +2,7 @@ package lvm2
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -16,12 +17,17 @@ import (
 // resource one node is the master; it alone knows everybody's locks. That is mostly the
 // node that took the first lock, thus the one that has the volume.
 func (g *Group) dlmHolders(ctx context.Context, volume lvm.Volume) ([]holder, error) {
-	lockspace := "lvm_" + g.name
+	lockspace := g.lockspaceName()
 	text, err := g.query(ctx, "dlm_tool", "lockdump", "-M", lockspace)
 	if err != nil {
 		return nil, err
 	}
 	locks := parseLockdump(text, volume.UUID)
+	if !locks.listed {
+		if locks.master, err = g.findUnusedMaster(ctx, volume.UUID); err != nil {
+			return nil, fmt.Errorf("%w; run dlm_tool lockdump -M %s on the other nodes", err, lockspace)
+		}
+	}
 	text, _ = g.query(ctx, "corosync-cmapctl", "-b", "nodelist") // without it, ids must do
 	cluster := membership.ParseMap(text)
 	if len(locks.others) == 0 && locks.master != 0 {
@@ -37,8 +43,40 @@ func (g *Group) dlmHolders(ctx context.Context, volume lvm.Volume) ([]holder, er
 	return found, nil
 }
 
+// unusedResourceLine is a resource on which this node has no lock, in the debugfs file LOCKSPACE_toss. The first number
+// is the node ID of the master, or 0 if this node is the master.
+//
+//	rsb 00000000b6130bc7 1 1 1 2 4294915378 300 38 str VY2xX4-AnbA-…
+var unusedResourceLine = lazyregexp.New(`^rsb [0-9a-f]+ (\d{1,9}) .* str (\S+)$`)
+
+// findUnusedMaster returns the master of a resource on which this node has no lock, or 0 if this node is the master.
+// lvmlockd 2.03.31 drops its NL lock after a refusal, so dlm_tool no longer lists the resource. The kernel remembers
+// the master for another ten seconds.
+func (g *Group) findUnusedMaster(ctx context.Context, resource string) (int, error) {
+	text, err := g.query(ctx, "cat", "/sys/kernel/debug/dlm/"+g.lockspaceName()+"_toss")
+	if err != nil {
+		return 0, err
+	}
+	master, found := parseUnusedMaster(text, resource)
+	if !found {
+		return 0, errors.New("dlm on this node has no record of the lock")
+	}
+	return master, nil
+}
+
+func parseUnusedMaster(output, resource string) (master int, found bool) {
+	for line := range strings.Lines(output) {
+		if m := unusedResourceLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil && m[2] == resource {
+			master, _ = strconv.Atoi(m[1]) // up to nine digits cannot fail
+			return master, true
+		}
+	}
+	return 0, false
+}
+
 // dlmLocks are the locks on one resource, as one node sees them.
 type dlmLocks struct {
+	listed bool             // this node knows at least one lock on the resource
 	master int              // node id of the master; 0 if this node is
 	others map[int]lvm.Mode // by node id; complete if this node is the master
 }
@@ -58,6 +96,7 @@ func parseLockdump(output, resource string) dlmLocks {
 		if m == nil || m[4] != resource {
 			continue
 		}
+		locks.listed = true
 		id, _ := strconv.Atoi(m[3]) // up to nine digits cannot fail
 		mode := dlmMode(m[1])
 		switch {
@@ -72,7 +111,7 @@ func parseLockdump(output, resource string) dlmLocks {
 
 // keptByDLM asks the kernel for the locks that this node holds.
 func (g *Group) keptByDLM(ctx context.Context) (lockTable, error) {
-	text, err := g.query(ctx, "dlm_tool", "lockdump", "-M", "lvm_"+g.name)
+	text, err := g.query(ctx, "dlm_tool", "lockdump", "-M", g.lockspaceName())
 	if err != nil {
 		return nil, fmt.Errorf("%w; run mount -t debugfs none /sys/kernel/debug unless that is mounted", err)
 	}

@@ -27,10 +27,10 @@ func recorded(t *testing.T, name string) string {
 
 func TestParseLockdump(t *testing.T) {
 	for file, want := range map[string]dlmLocks{
-		"dlm-lockdump-master-holds.txt":    {0, map[int]lvm.Mode{}},
-		"dlm-lockdump-other-is-master.txt": {1, map[int]lvm.Mode{}},
-		"dlm-lockdump-shared.txt":          {0, map[int]lvm.Mode{2: lvm.Shared}},
-		"dlm-lockdump-other-holds.txt":     {0, map[int]lvm.Mode{2: lvm.Exclusive}},
+		"dlm-lockdump-master-holds.txt":    {true, 0, map[int]lvm.Mode{}},
+		"dlm-lockdump-other-is-master.txt": {true, 1, map[int]lvm.Mode{}},
+		"dlm-lockdump-shared.txt":          {true, 0, map[int]lvm.Mode{2: lvm.Shared}},
+		"dlm-lockdump-other-holds.txt":     {true, 0, map[int]lvm.Mode{2: lvm.Exclusive}},
 	} {
 		assert.Equal(t, want, parseLockdump(recorded(t, file), dlmVolume), file)
 		assert.Empty(t, parseLockdump(recorded(t, file), "another").others)
@@ -117,6 +117,7 @@ func FuzzParseHolders(f *testing.F) {
 		}
 		assert.NotEmpty(t, membership.ParseMap(output).NodeName(1))
 		parseHostLeases(output)
+		parseUnusedMaster(output, dlmVolume)
 		parseDLMStatus(output)
 		if space, err := parseLockspace(output, "lvm_vg-one"); err == nil {
 			assert.NotEmpty(t, space.path)

@@ -46,6 +46,9 @@ func lockManager(attr, lockType string) (string, error) {
 // byLVMLockd says whether lvmlockd serves the group.
 func byLVMLockd(manager string) bool { return manager == managerDLM || manager == managerSanlock }
 
+// lockspaceName returns the name of the VG's lockspace in dlm or sanlock.
+func (g *Group) lockspaceName() string { return "lvm_" + g.name }
+
 // lockctl is lvmlockd's control program.
 const lockctl = "lvmlockctl"
 

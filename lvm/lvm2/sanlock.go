@@ -23,7 +23,7 @@ func (g *Group) sanlockHolders(ctx context.Context, volume lvm.Volume) ([]holder
 	if err != nil {
 		return nil, err
 	}
-	space, err := parseLockspace(text, "lvm_"+g.name)
+	space, err := parseLockspace(text, g.lockspaceName())
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func (g *Group) keptBySanlock(ctx context.Context) (lockTable, error) {
 	}
 	held := lockTable{}
 	for line := range strings.Lines(text) {
-		if m := heldLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil && m[1] == "lvm_"+g.name {
+		if m := heldLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil && m[1] == g.lockspaceName() {
 			held[m[2]] = map[bool]lvm.Mode{true: lvm.Shared, false: lvm.Exclusive}[m[3] == "SH"]
 		}
 	}
