@@ -2,7 +2,8 @@
 // qemu-guest-agent. The guest has no systemd and no udev, so that it boots in seconds without KVM.
 //
 // The guest appends a line to /boots at each boot, takes its host name from SET_HOSTNAME on the context CD, powers
-// off when the ACPI button is pressed, and logs each freeze and thaw to /run/freezes.
+// off when the ACPI button is pressed, and logs each freeze and thaw to /run/freezes. The guest waits for
+// its context CD. The cloud kernel has no SATA driver, so the VM needs CONTEXT and OS = [ MACHINE = "pc" ].
 package linuxguest
 
 import (
