@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,6 +45,9 @@ plan prints all commands from bare disks to a cluster that OpenNebula runs VMs o
 		RunE: func(c *cobra.Command, words []string) error {
 			ctx, io := c.Context(), command.StdioOf(c)
 			if words[0] == "plan" && len(words) == 1 {
+				if err := refuseIgnoredPlanFlags(c.Flags(), o.groups); err != nil {
+					return err
+				}
 				return o.printPlan(io)
 			}
 			check, role := words[0] == "check", words[len(words)-1]
@@ -83,19 +84,6 @@ plan prints all commands from bare disks to a cluster that OpenNebula runs VMs o
 	flags.BoolVar(&o.yes, "yes", false, "ask no questions")
 	flags.BoolVar(&o.run, "run", false, "also run the commands that the changes ask for, such as the restart of a service")
 	return c
-}
-
-// printPlan prints what is to be typed.
-func (o setupOptions) printPlan(io command.Stdio) error {
-	release, err := os.ReadFile("/etc/os-release")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	o.site.Family, o.site.Group = setup.FamilyOf(string(release)), "vg-one"
-	if len(o.groups) > 0 {
-		o.site.Group = o.groups[0]
-	}
-	return o.site.Write(io.Out)
 }
 
 // The roles of a machine.

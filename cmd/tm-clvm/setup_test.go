@@ -105,3 +105,16 @@ func TestSetupWords(t *testing.T) {
 		assert.Contains(t, stderr, "usage: tm-clvm setup")
 	}
 }
+
+func TestSetupPlanRefusesIgnoredFlags(t *testing.T) {
+	plan := []string{"setup", "plan", "--nodes", "node1,node2", "--disk", "/dev/mapper/san"}
+	for flag, message := range map[string]string{
+		"--xen": "--xen has no effect", "--run": "--run has no effect", "--yes": "--yes has no effect",
+		"--oned-conf=/x": "--oned-conf has no effect", "--vg=a,b": "one volume group",
+	} {
+		status, stdout, stderr := tmClvm(append(plan, flag)...)
+		assert.Equal(t, 2, status, flag)
+		assert.Empty(t, stdout, flag)
+		assert.Contains(t, stderr, message)
+	}
+}
