@@ -28,80 +28,54 @@ type Site struct {
 	Family      Family
 }
 
-// Family of distributions: one way to install, and one set of names.
-type Family struct {
-	Name     string            // Ansible's
-	Install  string            // the command before names of packages
-	Files    string            // the suite's packages for a role, as a pattern of a shell
-	Packages map[string]string // by lock manager
-}
-
-// families, the first for what is not known.
-var families = []Family{
-	{"Debian", "apt-get install -y", "./one-clvm-common_*.deb ./one-clvm-%s_*.deb", map[string]string{
-		"dlm":     "lvm2 lvm2-lockd corosync pacemaker pacemaker-cli-utils pcs fence-agents ipmitool resource-agents dlm-controld gfs2-utils",
-		"sanlock": "lvm2 lvm2-lockd sanlock nfs-common",
-	}},
-	{"Ubuntu", "apt-get install -y", "./one-clvm-common_*.deb ./one-clvm-%s_*.deb", map[string]string{
-		"dlm":     "lvm2 lvm2-lockd corosync pacemaker pacemaker-cli-utils pcs fence-agents-base fence-agents-extra ipmitool resource-agents-base resource-agents-extra dlm-controld gfs2-utils",
-		"sanlock": "lvm2 lvm2-lockd sanlock nfs-common",
-	}},
-	{"RedHat", "dnf install -y", "./one-clvm-common-*.rpm ./one-clvm-%s-*.rpm", map[string]string{
-		"dlm":     "lvm2 lvm2-lockd corosync pacemaker pcs fence-agents-all resource-agents dlm gfs2-utils",
-		"sanlock": "lvm2 lvm2-lockd sanlock nfs-utils",
-	}},
-}
-
-// FamilyOf reads what a machine says of itself in /etc/os-release.
-func FamilyOf(release string) Family {
-	ids := regexp.MustCompile(`(?m)^ID(?:_LIKE)?="?([^"\n]*)`).FindAllStringSubmatch(release, -1)
-	for _, id := range ids {
-		words := strings.Fields(id[1])
-		switch {
-		case slices.Contains(words, "ubuntu"):
-			return families[1]
-		case slices.Contains(words, "rhel"), slices.Contains(words, "fedora"):
-			return families[2]
-		}
-	}
-	return families[0]
-}
-
-// Own are the suite's packages for a role.
-func (f Family) Own(role string) string { return fmt.Sprintf(f.Files, role) }
-
 //go:embed plan.txt
 var planText string
 
 var plan = template.Must(template.New("plan").Funcs(template.FuncMap{"join": strings.Join}).Parse(planText))
 
-var plainPath = regexp.MustCompile(`^/[A-Za-z0-9/_.-]*$`)
+// plainPath matches a path that needs no quotes in a shell. Names in /dev/disk/by-path contain colons.
+var plainPath = regexp.MustCompile(`^/[A-Za-z0-9/_.:@+,-]*$`)
 
-// Validate refuses what is no name: all of it stands in commands for a shell.
+// Validate returns an error for each value that is invalid, unsafe in a shell command, or unused by the plan.
 func (s Site) Validate() error {
-	var all []error
-	for _, host := range append([]string{s.FrontEnd}, s.Nodes...) {
-		all = append(all, opennebula.CheckHost(host))
-	}
-	if len(s.Nodes) < 2 {
-		all = append(all, errors.New("a SAN is for two nodes or more: --nodes node1,node2"))
-	}
+	all := []error{opennebula.CheckHost(s.FrontEnd), s.validateNodes(), s.validateLocking()}
 	if !plainPath.MatchString(s.Disk) {
-		all = append(all, fmt.Errorf("%q is no path of a disk: --disk /dev/mapper/san", s.Disk))
+		all = append(all, fmt.Errorf("invalid disk %q: give an absolute path without spaces or shell characters, such as --disk /dev/mapper/san", s.Disk))
 	}
 	if err := lvm.ValidateGroupName(s.Group); err != nil {
 		all = append(all, fmt.Errorf("volume group: %w", err))
 	}
-	switch s.LockManager {
-	case "dlm":
-	case "sanlock":
-		if host, directory, _ := strings.Cut(s.NFS, ":"); opennebula.CheckHost(host) != nil || !plainPath.MatchString(directory) {
-			all = append(all, errors.New("with sanlock VMs' homes are on NFS: --nfs SERVER:/DIRECTORY"))
+	if s.Datastore < 0 {
+		all = append(all, fmt.Errorf("invalid --datastore %d: the ID of a datastore is not negative", s.Datastore))
+	}
+	return errors.Join(append(all, s.Family.checkSupport(s.LockManager))...)
+}
+
+func (s Site) validateNodes() error {
+	var all []error
+	for i, node := range s.Nodes {
+		all = append(all, opennebula.CheckHost(node))
+		if slices.ContainsFunc(s.Nodes[:i], func(other string) bool { return strings.EqualFold(node, other) }) {
+			all = append(all, fmt.Errorf("--nodes lists %q twice: list each node once", node))
 		}
-	default:
-		all = append(all, fmt.Errorf("lock manager %q: it is dlm or sanlock", s.LockManager))
+	}
+	if len(s.Nodes) < 2 {
+		all = append(all, errors.New("a plan needs at least two nodes: --nodes node1,node2"))
 	}
 	return errors.Join(all...)
+}
+
+func (s Site) validateLocking() error {
+	host, directory, _ := strings.Cut(s.NFS, ":")
+	switch {
+	case s.LockManager != "dlm" && s.LockManager != "sanlock":
+		return fmt.Errorf("invalid lock manager %q: use dlm or sanlock", s.LockManager)
+	case s.LockManager == "dlm" && s.NFS != "":
+		return errors.New("--nfs has no effect with dlm, which keeps the VM directories on GFS2: remove --nfs, or add --lock-manager sanlock")
+	case s.LockManager == "sanlock" && (opennebula.CheckHost(host) != nil || !plainPath.MatchString(directory)):
+		return errors.New("sanlock needs an NFS export for the VM directories: --nfs SERVER:/DIRECTORY")
+	}
+	return nil
 }
 
 // Write prints the commands, in their order, under the names of the machines that they are for.

@@ -12,8 +12,14 @@ import (
 )
 
 func site(manager string, f Family) Site {
-	return Site{FrontEnd: "fe", Nodes: []string{"node1", "node2"}, Disk: "/dev/mapper/san", Group: "vg-one", LockManager: manager, NFS: "nas:/homes", Datastore: 101, Family: f}
+	s := Site{FrontEnd: "fe", Nodes: []string{"node1", "node2"}, Disk: "/dev/mapper/san", Group: "vg-one", LockManager: manager, Datastore: 101, Family: f}
+	if manager == "sanlock" {
+		s.NFS = "nas:/homes"
+	}
+	return s
 }
+
+var families = []Family{debian, ubuntu, redHat}
 
 func planned(t *testing.T, s Site) string {
 	t.Helper()
@@ -25,7 +31,7 @@ func planned(t *testing.T, s Site) string {
 // What the playbook does to LVM, the cluster and OpenNebula, the plan does, too: each command of the roles is
 // in one of the plans, with any word where the role has a variable.
 func TestPlanIsThePlaybook(t *testing.T) {
-	plain := strings.NewReplacer(" --yes", "", " --addtag one-clvm-unformatted", "", "'", "", `"`, "").Replace
+	plain := strings.NewReplacer(" --yes", "", " --addtag one-clvm-unformatted", "", ` --cluster "{{ frontend_cluster }}"`, "", "'", "", `"`, "").Replace
 	plans := ""
 	for _, f := range families {
 		plans += plain(planned(t, site("dlm", f)) + planned(t, site("sanlock", f)))
@@ -33,7 +39,7 @@ func TestPlanIsThePlaybook(t *testing.T) {
 	commands := regexp.MustCompile(`one_clvm\.san\.run:\n\s+argv: \[(.*)\]\n`)
 	variable := regexp.MustCompile(`\\\{\\\{.*?\\\}\\\}`)
 	// by the playbook alone: what a person types an answer to, or does not see twice
-	alone := regexp.MustCompile(`^(chpasswd|onehost update|lvchange --deltag|vgimportdevices|modprobe|pcs cluster (node|start)|lvmdevices|onedatastore update|tm-clvm gfs2 journals|tee)`)
+	alone := regexp.MustCompile(`^(chpasswd|apt-get|lvchange --deltag|vgimportdevices|modprobe|pcs cluster (node|start)|lvmdevices|onedatastore update|tm-clvm gfs2 journals|tee)`)
 	files, err := filepath.Glob("../../packaging/ansible/roles/*/tasks/*.yml")
 	require.NoError(t, err)
 	found := 0
@@ -50,7 +56,7 @@ func TestPlanIsThePlaybook(t *testing.T) {
 			}
 			found++
 			pattern := variable.ReplaceAllString(regexp.QuoteMeta(command), `\S+`)
-			assert.Regexp(t, `(?m)^`+pattern, plans, "%s: %s", filepath.Base(filepath.Dir(filepath.Dir(file))), command)
+			assert.Regexp(t, `(?m)(^|\|\| )`+pattern, plans, "%s: %s", filepath.Base(filepath.Dir(filepath.Dir(file))), command)
 		}
 	}
 	assert.Greater(t, found, 10)
@@ -99,5 +105,73 @@ func TestPlanRefusesWhatAShellWouldRead(t *testing.T) {
 		var text strings.Builder
 		assert.ErrorContains(t, s.Write(&text), field)
 		assert.Empty(t, text.String())
+	}
+}
+
+func TestPlanAcceptsDisksByPath(t *testing.T) {
+	for _, disk := range []string{
+		"/dev/disk/by-path/ip-10.0.0.1:3260-iscsi-iqn.2003-01.org.example:san-lun-0",
+		"/dev/disk/by-path/pci-0000:04:00.0-fc-0x500a098187f93622-lun-1",
+	} {
+		s := site("dlm", debian)
+		s.Disk = disk
+		assert.Contains(t, planned(t, s), " vg-one "+disk+"\n")
+	}
+}
+
+func TestPlanRefusesContradictions(t *testing.T) {
+	for message, change := range map[string]func(*Site){
+		`lists "Node1" twice`:          func(s *Site) { s.Nodes = []string{"node1", "node2", "Node1"} },
+		"--nfs has no effect with dlm": func(s *Site) { s.NFS = "nas:/homes" },
+		"invalid --datastore -1":       func(s *Site) { s.Datastore = -1 },
+	} {
+		s := site("dlm", debian)
+		change(&s)
+		assert.ErrorContains(t, s.Validate(), message)
+	}
+}
+
+func TestPlanRefusesUnsupportedReleases(t *testing.T) {
+	for _, c := range []struct{ osRelease, dlm, sanlock string }{
+		{"ID=debian\nVERSION_ID=\"13\"\n", "", ""},
+		{"ID=ubuntu\nID_LIKE=debian\nVERSION_ID=\"24.04\"\n", "", ""},
+		{"ID=ubuntu\nID_LIKE=debian\nVERSION_ID=\"22.04\"\n", "LVM-activate", ""},
+		{"ID=\"almalinux\"\nID_LIKE=\"rhel centos fedora\"\nVERSION_ID=\"9.6\"\n", "", ""},
+		{"ID=\"almalinux\"\nID_LIKE=\"rhel centos fedora\"\nVERSION_ID=\"10.0\"\n", "neither dlm nor GFS2", ""},
+		{"ID=fedora\nVERSION_ID=42\n", "", ""},
+		{"ID=\"opensuse-leap\"\nID_LIKE=\"suse opensuse\"\nVERSION_ID=\"15.6\"\n", "SUSE", "SUSE"},
+	} {
+		for manager, message := range map[string]string{"dlm": c.dlm, "sanlock": c.sanlock} {
+			if err := site(manager, FamilyOf(c.osRelease)).Validate(); message == "" {
+				assert.NoError(t, err, c.osRelease)
+			} else {
+				assert.ErrorContains(t, err, message, c.osRelease)
+			}
+		}
+	}
+}
+
+func TestPlanInstallsOneFenceAgent(t *testing.T) {
+	for version, want := range map[string]string{"12": "fence-agents ipmitool", "13": "fence-agents-ipmilan"} {
+		text := planned(t, site("dlm", FamilyOf("ID=debian\nVERSION_ID=\""+version+"\"\n")))
+		assert.Equal(t, []string{want}, regexp.MustCompile(`fence-agents[a-z -]*[a-z]`).FindAllString(text, -1))
+		assert.Regexp(t, `--no-install-recommends .* pacemaker `, text)
+	}
+}
+
+// A command that reads standard input would swallow the following lines of a pasted block.
+func TestPlanCanBePasted(t *testing.T) {
+	readsInput := regexp.MustCompile(`\b(apt-get|dnf|passwd|pcs host auth|pcs cluster destroy|vgcreate|ssh) `)
+	for _, f := range families {
+		text := planned(t, site("dlm", f)) + "\n" + planned(t, site("sanlock", f))
+		assert.NotContains(t, text, "/dev/stdin", "OpenNebula's CLI accepts only regular files")
+		for block := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
+			lines := strings.Split(block, "\n")
+			for _, line := range lines[:len(lines)-1] {
+				if readsInput.MatchString(line) && !strings.HasPrefix(line, "#") {
+					assert.Regexp(t, ` <|ssh -n `, line)
+				}
+			}
+		}
 	}
 }

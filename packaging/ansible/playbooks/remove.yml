@@ -25,6 +25,11 @@
         tasks_from: leave
       when: one_clvm_lock_manager == 'dlm'
 
+    - name: Revoke the node's access
+      ansible.builtin.include_role:
+        name: one_clvm.san.ssh
+        tasks_from: leave
+
 - name: OpenNebula
   hosts: frontend
   become: true

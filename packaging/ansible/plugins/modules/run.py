@@ -27,7 +27,12 @@ options:
     description: A regular expression that is found in the output of O(unless) where there is nothing to do.
     type: str
   stdin:
-    description: What the program reads. It is not shown.
+    description: The program's standard input. The input is not shown.
+    type: str
+  file:
+    description:
+      - The content of a temporary file, whose path is appended to O(argv).
+      - OpenNebula's commands accept a template only as a regular file.
     type: str
 """
 
@@ -45,6 +50,7 @@ stdout:
   type: str
 """
 
+import os
 import re
 import shlex
 
@@ -61,6 +67,17 @@ def is_done(module):
     return status == 0 and (says is None or re.search(says, out, re.MULTILINE) is not None)
 
 
+def write_file(module):
+    # type: (AnsibleModule) -> list[str]
+    """Writes the option file to a temporary file and returns the arguments that name the file."""
+    if module.params["file"] is None:
+        return []
+    path = os.path.join(module.tmpdir, "template")  # Ansible removes the directory.
+    with open(path, "wb") as out:
+        out.write(module.params["file"].encode("utf-8"))
+    return [path]
+
+
 def main():
     module = AnsibleModule(
         argument_spec={
@@ -68,6 +85,7 @@ def main():
             "unless": {"type": "list", "elements": "str"},
             "says": {"type": "str"},
             "stdin": {"type": "str", "no_log": True},
+            "file": {"type": "str"},
         },
         required_by={"says": ["unless"]},
         supports_check_mode=True,
@@ -77,9 +95,9 @@ def main():
         module.exit_json(changed=False)
     argv = module.params["argv"]
     command = " ".join(shlex.quote(word) for word in argv)
-    result = {"changed": True, "diff": {"prepared": "# " + command + "\n"}}
+    result = {"changed": True, "diff": {"prepared": "# " + command + "\n" + (module.params["file"] or "")}}
     if not module.check_mode:
-        status, out, err = module.run_command(argv, data=module.params["stdin"])
+        status, out, err = module.run_command(argv + write_file(module), data=module.params["stdin"])
         result.update(stdout=out, stderr=err, rc=status)
         if status != 0:
             module.fail_json(msg="%s: exit status %d: %s" % (command, status, (err or out).strip()), **result)

@@ -6,6 +6,10 @@ frontend_oneadmin:
 frontend_nodes: "{{ groups.node | map('extract', hostvars, 'one_clvm_name') }}"
 frontend_bridges: "{{ frontend_nodes | join(' ') }}"
 
+# The OpenNebula cluster for new datastores and hosts: the cluster of the first node that is a host, or the default.
+frontend_cluster: >-
+  {{ (frontend_hosts.results | map(attribute='stdout', default='') | join | regex_findall('<CLUSTER_ID>(\d+)<') + ['0']) | first }}
+
 frontend_datastores:
   - name: "{{ one_clvm_image_datastore }}"
     template: |

@@ -1,7 +1,7 @@
 ---
 - name: Is it mounted by Pacemaker?
   ansible.builtin.command:
-    argv: [pcs, resource, config, home-clone]
+    argv: [cibadmin, --query, --xpath, "//clone[@id='home-clone']"]
   register: homes_clone
   check_mode: false
   changed_when: false
@@ -13,11 +13,12 @@
     argv: "{{ ['pcs'] + item }}"
   loop:
     - [cluster, cib, "{{ homes_cib }}"]
-    - [-f, "{{ homes_cib }}", resource, create, home-volume, --group, home, "ocf:heartbeat:LVM-activate", "vgname={{ one_clvm_group }}",
+    - [-f, "{{ homes_cib }}", resource, create, home-volume, "ocf:heartbeat:LVM-activate", "vgname={{ one_clvm_group }}",
        lvname=home, activation_mode=shared, vg_access_mode=lvmlockd]
-    - [-f, "{{ homes_cib }}", resource, create, home-mount, --group, home, "ocf:heartbeat:Filesystem", "device=/dev/{{ homes_volume }}",
+    - [-f, "{{ homes_cib }}", resource, create, home-mount, "ocf:heartbeat:Filesystem", "device=/dev/{{ homes_volume }}",
        "directory={{ homes_directory }}", fstype=gfs2, options=noatime, op, monitor, interval=20s, timeout=120s, on-fail=fence]
-    - [-f, "{{ homes_cib }}", resource, clone, home, interleave=true]
+    - [-f, "{{ homes_cib }}", resource, group, add, home, home-volume, home-mount]
+    - [-f, "{{ homes_cib }}", resource, clone, home, meta, interleave=true]
     - [-f, "{{ homes_cib }}", constraint, order, start, locking-clone, then, home-clone]
     - [-f, "{{ homes_cib }}", constraint, colocation, add, home-clone, with, locking-clone]
     - [cluster, cib-push, "{{ homes_cib }}", --config, --wait]

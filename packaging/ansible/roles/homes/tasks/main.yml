@@ -32,7 +32,7 @@
     unless: [stat, --format=%C, "{{ homes_directory }}"]
     says: ":virt_image_t:"
   when: >-
-    homes_selinux.rc == 0 and ansible_os_family == 'RedHat' and one_clvm_lock_manager == 'dlm'
+    homes_selinux.rc == 0 and ansible_facts.os_family == 'RedHat' and one_clvm_lock_manager == 'dlm'
     and inventory_hostname == homes_lead
 
 - name: OpenNebula is told what the cluster does

@@ -1,10 +1,19 @@
 ---
-- name: Install what the locks and the homes need
-  ansible.builtin.package:
-    name: "{{ node_packages.common + (packages[ansible_distribution] | default(packages[ansible_os_family])) }}"
-    state: present
-  vars:
-    packages: "{{ node_packages[one_clvm_lock_manager] }}"
+# Pacemaker's package recommends all fence agents, which need 2.9 GB on Debian 13.
+- name: Install the lock manager and the cluster stack on Debian and Ubuntu
+  ansible.builtin.apt:
+    name: "{{ node_stack_packages }}"
+    install_recommends: false
+  when: ansible_facts.os_family == 'Debian'
+
+- name: Install the lock manager and the cluster stack on RHEL-compatible distributions
+  ansible.builtin.dnf:
+    name: "{{ node_stack_packages }}"
+  when: ansible_facts.os_family == 'RedHat'
+
+- name: Install the fence agents and the kernel modules
+  ansible.builtin.include_tasks: cluster.yml
+  when: one_clvm_lock_manager == 'dlm'
 
 - name: Does a firewall run?
   ansible.builtin.command:

@@ -32,13 +32,23 @@
     says: ^0 unit files
   when: inventory_hostname in pacemaker_new
 
-# Debian's package begins a cluster of one, on the loopback.
-- name: End the cluster that corosync's package has begun
+# Debian's corosync package starts a one-node cluster on the loopback interface.
+- name: Look for the default cluster of the corosync package
+  ansible.builtin.command:
+    argv: [grep, -q, 'ring0_addr: 127\.0\.0\.1$', /etc/corosync/corosync.conf]
+  register: pacemaker_default_cluster
+  check_mode: false
+  changed_when: false
+  failed_when: false
+
+# "pcs cluster destroy" requires --yes since pcs 0.12, and earlier releases reject that option.
+- name: Remove the default cluster
   one_clvm.san.run:
-    argv: [pcs, cluster, destroy]
-    unless: [find, /etc/corosync, -name, corosync.conf, -exec, grep, -q, 'ring0_addr: 127\.0\.0\.1$', "{}", ;, -print]
-    says: \A\Z
-  when: inventory_hostname in pacemaker_new
+    argv: "{{ item }}"
+  loop:
+    - [systemctl, stop, pacemaker, corosync]
+    - [rm, -f, /var/lib/pacemaker/cib/cib.xml, /var/lib/pacemaker/cib/cib.xml.sig, /etc/corosync/corosync.conf]
+  when: inventory_hostname in pacemaker_new and pacemaker_default_cluster.rc == 0
 
 - name: Start pcsd
   ansible.builtin.service:

@@ -22,17 +22,14 @@
     unless: [crm_attribute, --type, crm_config, --name, no-quorum-policy, --query, --quiet]
     says: ^freeze$
 
-- name: Start dlm
-  one_clvm.san.run:
-    argv: [pcs, resource, create, dlm, --group, locking, "ocf:pacemaker:controld", op, monitor, interval=30s, timeout=120s, on-fail=fence]
-    unless: [pcs, resource, config, dlm]
+- name: Look for the lock managers' resources
+  ansible.builtin.command:
+    argv: [cibadmin, --query, --xpath, "//clone[@id='locking-clone']"]
+  register: pacemaker_locking
+  check_mode: false
+  changed_when: false
+  failed_when: false
 
-- name: Start lvmlockd
-  one_clvm.san.run:
-    argv: [pcs, resource, create, lvmlockd, --group, locking, "ocf:heartbeat:lvmlockd", op, monitor, interval=30s, timeout=120s, on-fail=fence]
-    unless: [pcs, resource, config, lvmlockd]
-
-- name: Start both on all nodes
-  one_clvm.san.run:
-    argv: [pcs, resource, clone, locking, interleave=true]
-    unless: [pcs, resource, config, locking-clone]
+- name: Create the lock managers' resources
+  ansible.builtin.include_tasks: locking.yml
+  when: pacemaker_locking.rc != 0

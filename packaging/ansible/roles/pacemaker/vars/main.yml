@@ -14,3 +14,5 @@ pacemaker_gone: [awk, '$1 == "name:" && $2 == "{{ pacemaker_leaving }}" { there 
 # A slow node needs more than the minute that pcs gives it: it ends the cluster of before first, for which systemd
 # reads all units several times. `pcs cluster setup` does not take the option.
 pacemaker_patience: --request-timeout=600
+
+pacemaker_cib: /var/cache/one-clvm/locking.cib

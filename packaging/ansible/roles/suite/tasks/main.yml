@@ -3,7 +3,7 @@
   ansible.builtin.assert:
     that: suite_files | length == suite_parts | length + 1
     fail_msg: >-
-      {{ one_clvm_packages }} must have one of each of {{ suite_names[ansible_os_family] | join(' and ') }}, as make
+      {{ one_clvm_packages }} must have one of each of {{ suite_names[ansible_facts.os_family] | join(' and ') }}, as make
       package writes them, and has {{ suite_files | map('basename') | join(', ') | default('none', true) }}
     quiet: true
 
@@ -31,11 +31,11 @@
     argv: "{{ suite_apt + suite_copies }}"
     unless: "{{ suite_apt + ['--simulate'] + suite_copies }}"
     says: ^0 upgraded, 0 newly installed
-  when: ansible_os_family == 'Debian' and not ansible_check_mode
+  when: ansible_facts.os_family == 'Debian' and not ansible_check_mode
 
 - name: Install them on RHEL and its like
   ansible.builtin.dnf:
     name: "{{ suite_copies }}"
     state: present
     disable_gpg_check: true
-  when: ansible_os_family == 'RedHat' and not ansible_check_mode
+  when: ansible_facts.os_family == 'RedHat' and not ansible_check_mode

@@ -5,13 +5,13 @@ suite_cache: /var/cache/one-clvm
 suite_parts: "{{ group_names | intersect(['node', 'frontend']) }}"
 suite_names:
   Debian: >-
-    {{ ['one-clvm-common_*_' ~ {'x86_64': 'amd64', 'aarch64': 'arm64'}[ansible_architecture] ~ '.deb']
+    {{ ['one-clvm-common_*_' ~ {'x86_64': 'amd64', 'aarch64': 'arm64'}[ansible_facts.architecture] ~ '.deb']
        + suite_parts | map('regex_replace', '^(.+)$', 'one-clvm-\1_*_all.deb') | list }}
   RedHat: >-
-    {{ ['one-clvm-common-*.' ~ ansible_architecture ~ '.rpm']
+    {{ ['one-clvm-common-*.' ~ ansible_facts.architecture ~ '.rpm']
        + suite_parts | map('regex_replace', '^(.+)$', 'one-clvm-\1-*.noarch.rpm') | list }}
 suite_files: >-
-  {{ suite_names[ansible_os_family] | map('regex_replace', '^', one_clvm_packages ~ '/')
+  {{ suite_names[ansible_facts.os_family] | map('regex_replace', '^', one_clvm_packages ~ '/')
      | map('ansible.builtin.fileglob') | flatten }}
 suite_copies: "{{ suite_files | map('basename') | map('regex_replace', '^', suite_cache ~ '/') | list }}"
 suite_apt:
