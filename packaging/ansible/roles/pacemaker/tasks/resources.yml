@@ -4,14 +4,14 @@
 - name: Fence nodes
   one_clvm.san.run:
     argv: >-
-      {{ ['pcs', 'stonith', 'create', 'fence-' ~ name, fencing.agent, 'pcmk_host_list=' ~ name]
+      {{ ['pcs', 'stonith', 'create', 'fence-' ~ node_name, fencing.agent, 'pcmk_host_list=' ~ node_name]
          + (item == groups.node | first) | ternary(['pcmk_delay_base=5s'], [])
          + options | map(attribute='key') | zip(options | map(attribute='value')) | map('join', '=') | list }}
-    unless: [pcs, stonith, config, "fence-{{ name }}"]
+    unless: [pcs, stonith, config, "fence-{{ node_name }}"]
   loop: "{{ ansible_play_hosts }}"
   when: fencing.agent is defined
   vars:
-    name: "{{ hostvars[item].one_clvm_name }}"
+    node_name: "{{ hostvars[item].one_clvm_name }}"
     fencing: "{{ hostvars[item].one_clvm_fencing | default({}) }}"
     options: "{{ fencing | dict2items | rejectattr('key', 'eq', 'agent') }}"
   no_log: true
