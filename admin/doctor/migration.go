@@ -49,7 +49,7 @@ func checkMigration(j *judge) {
 		for _, r := range unreachable {
 			names = append(names, r.Host)
 		}
-		j.fail(n.Name, nil, "live migration to %s cannot work: %s. If libvirt is running on the destination, follow docs/cluster.md#ssh-for-live-migration",
+		j.fail(n.Name, nil, "live migration to %s cannot work: %s. If libvirt is running on the destination, run the playbook again or follow docs/cluster.md#ssh-for-live-migration",
 			strings.Join(names, ", "), unreachable[0].Error)
 	})
 	if tested == 0 {
