@@ -3,9 +3,11 @@
 package lab
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,6 +22,7 @@ import (
 	"one-clvm/test/build"
 	"one-clvm/test/fakeoned"
 	"one-clvm/test/lab/cluster"
+	"one-clvm/test/lab/labtest"
 	"one-clvm/test/lab/profile"
 )
 
@@ -377,4 +380,16 @@ func (h *hooked) onFrontEnd(n *cluster.Node, line string) run.Result {
 		require.NoError(h, err)
 	}
 	return r
+}
+
+// tunnel lets a node reach an address of this machine.
+func tunnel(t *testing.T, c labtest.Cluster, n *cluster.Node, forward string) {
+	t.Helper()
+	ctx, end := context.WithCancel(context.Background())
+	ssh := exec.CommandContext(ctx, "ssh", "-F", c.SSHConfig(), "-o", "ControlPath=none", "-o", "ExitOnForwardFailure=yes", "-N", "-R", forward, n.Name) //nolint:gosec // the lab's own
+	require.NoError(t, ssh.Start())
+	t.Cleanup(func() {
+		end()
+		_ = ssh.Wait() // killed, or the node was
+	})
 }

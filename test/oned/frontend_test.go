@@ -83,11 +83,16 @@ func (s *site) typed(c run.Cmd) string {
 var allocated = regexp.MustCompile(`(?m)^(?:Image |VM )?ID: (\d+)$`)
 
 // creates is admin of a command that says which ID the new object has.
-func (s *site) creates(line string, words ...any) (id int) {
+func (s *site) creates(line string, words ...any) int {
 	s.Helper()
-	said := s.admin(line, words...)
-	m := allocated.FindStringSubmatch(said)
-	require.NotNil(s, m, said)
+	return s.parseID(s.admin(line, words...))
+}
+
+// parseID returns the ID in the output of a command that creates an object.
+func (s *site) parseID(output string) (id int) {
+	s.Helper()
+	m := allocated.FindStringSubmatch(output)
+	require.NotNil(s, m, output)
 	_, err := fmt.Sscan(m[1], &id)
 	require.NoError(s, err)
 	return id
@@ -205,6 +210,19 @@ func (s *site) tuneOned() {
 	// There is no KVM below the lab, which /usr/bin/kvm, the default of older releases, wants.
 	s.edit(s.etc+"/vmm_exec/vmm_exec_kvm.conf", `\z`, "EMULATOR = /usr/bin/qemu-kvm-one\n")
 	s.emulateDomains()
+}
+
+// slowDownProbes adapts the monitoring to emulated nodes, on which each of OpenNebula's probes takes several seconds.
+// With the default periods, the probes would use a node's whole processor.
+func (s *site) slowDownProbes() {
+	if !s.version.AtLeast(5, 12, 0) {
+		return
+	}
+	conf := s.etc + "/monitord.conf"
+	s.edit(conf, `(?m)^(\s*(?:SYSTEM_HOST|MONITOR_HOST|MONITOR_VM|EXEC_VM)\s*=) \d+`, "${1} 3600")
+	s.edit(conf, `(?m)^(\s*STATE_VM\s*=) \d+`, "${1} 120")
+	s.edit(conf, `(?m)^(MONITORING_INTERVAL_HOST\s*=) \d+`, "${1} 600")
+	s.edit(conf, `-w 90\b`, "-w 900") // the timeout for the first run of all probes
 }
 
 var kvmDomainType = regexp.MustCompile(`(?s)(VM_MAD = \[[^\]]*?NAME\s*=\s*"(?:kvm|rhcs)"[^\]]*?TYPE\s*=\s*)"kvm"`)

@@ -40,6 +40,9 @@ func TestMain(m *testing.M) {
 		if chosen("TestLife") {
 			_, err = image.Make(context.Background(), profile.Hosts, os.Stderr) // from packages of the network
 		}
+		if err == nil && (chosen("TestAcceptance") || chosen("TestPlaybookWithSanlock")) {
+			_, err = image.Make(context.Background(), profile.Debian, os.Stderr)
+		}
 		return errors.Join(err, build.Packages(context.Background(), checkout, scratch+"/packages", "1.0.0", "deb"))
 	})
 }

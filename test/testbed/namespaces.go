@@ -48,7 +48,7 @@ var (
 		bound: []bound{{"one", Home, 0o755}, {"state", state, 0o755}, {scratchName, Scratch, 0o755}, {"tmp", "/var/tmp", 0o777 | os.ModeSticky}},
 	}
 	// asInstalled is this one, with all that it has.
-	asInstalled = place{parent: "/tmp", overlaid: append([]string{"/var/tmp", "/opt", "/srv"}, overlaid...), bound: []bound{{scratchName, Scratch, 0o755}}}
+	asInstalled = place{parent: "/tmp", overlaid: append([]string{"/var/tmp", "/var/cache", "/opt", "/srv"}, overlaid...), bound: []bound{{scratchName, Scratch, 0o755}}}
 )
 
 // initialize is process 1: it furnishes the namespaces, starts the program inside and

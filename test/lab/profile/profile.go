@@ -73,8 +73,8 @@ var (
 	// Hosts are for a front-end with a real oned, which leads VMs on them.
 	Hosts = Profile{Name: "hosts", Nodes: 2, LockManager: LockDLM, SharedHome: true, Pacemaker: true, OpenNebula: true,
 		About: "as ha, for an OpenNebula on this machine, without the suite"}
-	// Debian is for the manual's example, and for whoever wants to follow it.
-	Debian = Profile{Name: "debian", Nodes: 3, LockManager: LockNone, Bare: true,
+	// Debian is for the playbook and the manual's example.
+	Debian = Profile{Name: "debian", Nodes: 3, LockManager: LockNone, Bare: true, OpenNebula: true,
 		About: "three nodes as Debian installs them, with systemd, pcs and libvirt, and an empty SAN"}
 )
 
