@@ -3,7 +3,8 @@
 pacemaker_members: >-
   {{ ansible_play_hosts | map('extract', hostvars) | selectattr('pacemaker_member.rc', 'eq', 0)
      | map(attribute='inventory_hostname') | list }}
-pacemaker_new: "{{ ansible_play_hosts | difference(pacemaker_members) }}"
+# The filter "difference" would shuffle the nodes, and with them their node IDs.
+pacemaker_new: "{{ ansible_play_hosts | reject('in', pacemaker_members) | list }}"
 pacemaker_lead: "{{ (pacemaker_members + ansible_play_hosts) | first }}"
 pacemaker_new_names: "{{ pacemaker_new | map('extract', hostvars, 'one_clvm_name') | list }}"
 
