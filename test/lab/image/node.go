@@ -127,6 +127,7 @@ func addKeys(archive *cpio, directory string) error {
 	known := []byte("node1,node2 " + string(read[hostKeyName+".pub"]))
 	const common = "config/common"
 	archive.add(common+"/etc/ssh/ssh_host_ed25519_key", read[hostKeyName], 0o600)
+	archive.add(common+"/etc/ssh/ssh_host_ed25519_key.pub", read[hostKeyName+".pub"], 0o644) // Ansible reports this file as a fact.
 	archive.add(common+"/etc/ssh/ssh_known_hosts", known, 0o644)
 	for _, home := range []string{"/root", "/var/lib/one"} {
 		archive.add(common+home+"/.ssh/authorized_keys", read[keyName+".pub"], 0o600)
