@@ -177,6 +177,10 @@ func fencing(j *judge) {
 			}
 		}
 		ofDLM := slices.ContainsFunc(f.FenceDevices, func(name string) bool { return name != "dlm_stonith" }) // that is Pacemaker's
+		if f.Pacemaker != nil && f.DLM != nil && !ofDLM && f.MissingFenceLibrary != nil {
+			j.fail(n.Name, fix(n.Name, "%s setup node --yes --run", j.FrontEnd.Program),
+				"dlm_stonith cannot load %s, so dlm cannot learn that Pacemaker has fenced a node. After a node failure, no VM would restart", f.MissingFenceLibrary.Path)
+		}
 		if f.Pacemaker != nil {
 			pacemakerFencing(j, n, f)
 		} else if f.DLM != nil && !f.Tools["cman_tool"] && !ofDLM {

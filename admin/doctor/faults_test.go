@@ -195,6 +195,14 @@ var faults = []struct {
 			Nodes: map[string]bool{"node1": true, "node2": true},
 		}
 	}, "fencing", "node1", Fail, "knows no fence device", "node1", "pkill -x pacemaker-fence"},
+	{"dlm_stonith cannot load its library", func(_ *View, one, _ *facts.Facts) {
+		one.Hook = &facts.Reach{}
+		one.Pacemaker = &facts.Pacemaker{
+			Quorate: true, Stonith: true, NoQuorumPolicy: "freeze", Fencing: []string{"f"}, Registered: []string{"f"},
+			Nodes: map[string]bool{"node1": true, "node2": true},
+		}
+		one.FenceDevices, one.MissingFenceLibrary = nil, &facts.MissingLibrary{Path: "/usr/lib64/libstonithd.so.26"}
+	}, "fencing", "node1", Fail, "cannot load /usr/lib64/libstonithd.so.26", "node1", "/usr/libexec/one-clvm/tm-clvm setup node --yes --run"},
 	{"metadata area 96 % full", func(_ *View, one, two *facts.Facts) {
 		one.LVM.Groups[0].MetadataFree, two.LVM.Groups[0].MetadataFree = 18944, 18944 // recorded, with 495 tags of 1 KB
 	}, "metadata", "", Fail, "96 % full", "node1", "pvcreate --metadatasize 64m NEW-DISK && vgextend vg-one NEW-DISK && pvchange --metadataignore y /dev/sda"},

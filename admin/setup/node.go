@@ -42,7 +42,7 @@ func (n Node) Changes() ([]Change, error) {
 	for _, r := range rules {
 		looks = append(looks, func() (Change, error) { return n.sudoRule(r) })
 	}
-	return changes(append(looks, n.planSudoSettings, n.udevRules, n.udevGuests, n.qemu, n.pacemaker, n.lvmlockd, n.lvmlocks, n.sanlock, n.watchdog, n.polkit, n.cxm)...)
+	return changes(append(looks, n.planSudoSettings, n.udevRules, n.udevGuests, n.qemu, n.pacemaker, n.planFenceLibrary, n.lvmlockd, n.lvmlocks, n.sanlock, n.watchdog, n.polkit, n.cxm)...)
 }
 
 func (n Node) read(path string) (Change, error) { return read(filepath.Join(n.Root, path)) }

@@ -205,10 +205,12 @@ func (w *collecting) files(context.Context) error {
 	devices := fenceDevices(w.read("etc/dlm/dlm.conf"))
 	_, noRules := os.Stat(filepath.Dir(w.path(PolkitFile)))
 	_, noKeys := os.Stat(filepath.Dir(filepath.Dir(w.path(PolkitOld))))
+	library, err := FindMissingFenceLibrary(w.path("/"))
 	w.set(func(f *Facts) {
 		f.Files, f.FenceDevices, f.PolkitKeys = all, devices, noRules != nil && noKeys == nil
+		f.MissingFenceLibrary = library
 	})
-	return nil
+	return err
 }
 
 // fenceDevices are the names of those in dlm.conf(5); what stands behind them may be secret.

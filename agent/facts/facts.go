@@ -46,6 +46,8 @@ type Facts struct {
 	FenceDevices []string   `json:"fence_devices,omitempty"`
 	Pacemaker    *Pacemaker `json:"pacemaker"`
 	RGManager    *RGManager `json:"rgmanager"`
+	// MissingFenceLibrary is the result of FindMissingFenceLibrary. Older agents omit it.
+	MissingFenceLibrary *MissingLibrary `json:"missing_fence_library,omitempty"`
 
 	Homes []Home       `json:"homes"`
 	GFS2  []gfs2.State `json:"gfs2"`
