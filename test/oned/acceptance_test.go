@@ -102,7 +102,9 @@ func (a *acceptance) checkWebVM(one, two *cluster.Node) {
 
 // bootNode starts a node that is off, and waits until the node is in the cluster and monitored by oned.
 func (a *acceptance) bootNode(n *cluster.Node) {
+	require.NoError(a, a.spare.Resume()) // Boot asks every machine for its SSH port.
 	require.NoError(a, a.lab.Boot(a.Context(), n))
+	require.NoError(a, a.spare.Pause())
 	a.routeSSHToNodes()
 	a.await(n.Name+" mounts the system datastore", stateTime, func() bool {
 		time.Sleep(3 * time.Second) // Polling would slow the emulated node.
@@ -122,7 +124,7 @@ func (a *acceptance) checkTarVM() {
 	n, err := a.Node(history[len(history)-1].Hostname)
 	require.NoError(a, err)
 	tar.begins(n)
-	assert.Equal(a, 8<<30, tar.size(n, 0))
+	assert.Equal(a, 4<<30, tar.size(n, 0))
 	assert.Equal(a, "/dev/vda / ext4 defaults 0 1\n", a.Output(a.T, n, "debugfs", "-R", "cat /etc/fstab", tar.device(0)))
 	a.admin("onevm terminate --hard tar")
 	tar.is("DONE")

@@ -138,10 +138,12 @@ echo '10.0.2.2 fe.example.com fe' >> /etc/hosts
 `
 
 // emulatedHardwareScript gives the LUN the name that multipathd would, and gives pcs the time that an emulated
-// processor needs. "pcs cluster setup" has no option for its timeout.
+// processor needs. "pcs cluster setup" has no option for its timeout. Without a user manager for each SSH login, the
+// drivers' connections are faster.
 const emulatedHardwareScript = `
 echo 'KERNEL=="sda", SYMLINK+="mapper/san"' > /etc/udev/rules.d/62-multipath.rules
 udevadm control --reload
+systemctl mask user@.service
 udevadm trigger --settle ` + cluster.GroupDevice + `
 sed -i 's/^default_request_timeout = 60$/default_request_timeout = 600/' /usr/lib/python3/dist-packages/pcs/settings.py
 `

@@ -77,6 +77,10 @@ func (s *site) follow(c transcript.Command) string {
 		if c.ShowsFindings() && errors.As(err, &failed) && failed.Status == 1 {
 			err = nil
 		}
+		if err != nil && c.Line == "tm-clvm doctor" && strings.Contains(output, "no answer within") && time.Now().Before(deadline) {
+			s.Logf("an emulated node was too slow, so doctor runs again:\n%s", output)
+			continue
+		}
 		require.NoError(s, err, output)
 		err = c.Compare(output)
 		if err == nil || !repeats || strings.Contains(output, "_FAILURE") || time.Now().After(deadline) {
