@@ -43,6 +43,9 @@ func TestMain(m *testing.M) {
 		if err == nil && (chosen("TestAcceptance") || chosen("TestPlaybookWithSanlock")) {
 			_, err = image.Make(context.Background(), profile.Debian, os.Stderr)
 		}
+		if chosen("TestLinuxGuest") {
+			err = errors.Join(err, copyLinuxGuest(scratch+"/linuxguest"))
+		}
 		return errors.Join(err, build.Packages(context.Background(), checkout, scratch+"/packages", "1.0.0", "deb"))
 	})
 }
