@@ -129,11 +129,12 @@ func (v *vm) directory() string {
 // awaitMonitoringValues waits until oned has the values that Sunstone shows. OpenNebula's probes compute the rates
 // with python3-numpy and python3-scipy, on which the package opennebula-node-kvm depends.
 func (v *vm) awaitMonitoringValues() {
-	for _, name := range []string{"DISK_SIZE", "VM_QEMU_PING", "NETRX_BW", "NETTX_BW", "DISKRDBYTES_BW", "DISKWRBYTES_BW", "DISKRDIOPS_BW", "DISKWRIOPS_BW"} {
-		v.await("oned has "+name, 3*time.Minute, func() bool {
-			_, monitoring, _ := strings.Cut(v.admin("onevm show --xml %d", v.id), "<MONITORING>")
-			monitoring, _, _ = strings.Cut(monitoring, "</MONITORING>")
-			return strings.Contains(monitoring, "<"+name+">")
-		})
+	const positive = `(<!\[CDATA\[)?[0-9.]*[1-9]`
+	for _, pattern := range []string{
+		"<DISK_SIZE>.*<SIZE>" + positive, "<DISKWRBYTES_BW>" + positive, // The guest writes continuously.
+		"<VM_QEMU_PING>", "<NETRX_BW>", "<NETTX_BW>", "<DISKRDBYTES_BW>", "<DISKRDIOPS_BW>", "<DISKWRIOPS_BW>",
+	} {
+		value := regexp.MustCompile("(?s)<MONITORING>.*" + pattern + ".*</MONITORING>")
+		v.await("oned has "+pattern, 3*time.Minute, func() bool { return value.MatchString(v.admin("onevm show --xml %d", v.id)) })
 	}
 }
