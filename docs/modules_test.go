@@ -19,30 +19,37 @@ import (
 // why says what each module that go.mod names is there for: one that has no line here is one
 // too many, or has to be justified.
 var why = map[string]string{
-	"github.com/beevik/etree":           "documents of oned, libvirt and the clusters, read and changed in place",
-	"github.com/dustin/go-humanize":     "sizes in messages",
-	"github.com/google/renameio/v2":     "files that appear whole or not at all",
-	"github.com/klauspost/compress":     "zstd, gzip at the speed of the link, and S2 on it to releases without MinLZ",
-	"github.com/minio/minlz":            "what travels over a slow link: as small as by S2, in half the time",
-	"github.com/klauspost/pgzip":        "gzip on all processors",
-	"github.com/kolo/xmlrpc":            "oned's interface",
-	"github.com/mattn/go-isatty":        "whether a person reads the output",
-	"github.com/mozillazg/go-unidecode": "names and messages in ASCII, which is all that oned's drivers read",
-	"github.com/spf13/cobra":            "commands that people type: their words, flags and completion",
-	"github.com/spf13/pflag":            "flags with two dashes",
-	"github.com/stretchr/testify":       "assertions",
-	"github.com/vbauerster/mpb/v8":      "progress bars",
-	"golang.org/x/sync":                 "groups of goroutines with one error",
-	"golang.org/x/sys":                  "system calls that Go's library has not",
-	"golang.org/x/text":                 "names with accents, which Unicode writes in two ways",
-	"golang.org/x/tools":                "txtar, the form of the scenarios",
-	"github.com/VividCortex/ewma":       "of mpb",
-	"github.com/acarl005/stripansi":     "of mpb",
-	"github.com/mattn/go-runewidth":     "of mpb",
-	"github.com/rivo/uniseg":            "of go-runewidth",
-	"github.com/davecgh/go-spew":        "of testify",
-	"github.com/pmezard/go-difflib":     "what `setup` shows",
-	"gopkg.in/yaml.v3":                  "the variables of the Ansible collection",
+	"github.com/beevik/etree":            "documents of oned, libvirt and the clusters, read and changed in place",
+	"github.com/chromedp/chromedp":       "driving Sunstone in headless Chromium",
+	"github.com/chromedp/cdproto":        "Chromium's DevTools protocol",
+	"github.com/chromedp/sysutil":        "of chromedp",
+	"github.com/go-json-experiment/json": "of chromedp",
+	"github.com/gobwas/httphead":         "of gobwas/ws",
+	"github.com/gobwas/pool":             "of gobwas/ws",
+	"github.com/gobwas/ws":               "of chromedp",
+	"github.com/dustin/go-humanize":      "sizes in messages",
+	"github.com/google/renameio/v2":      "files that appear whole or not at all",
+	"github.com/klauspost/compress":      "zstd, gzip at the speed of the link, and S2 on it to releases without MinLZ",
+	"github.com/minio/minlz":             "what travels over a slow link: as small as by S2, in half the time",
+	"github.com/klauspost/pgzip":         "gzip on all processors",
+	"github.com/kolo/xmlrpc":             "oned's interface",
+	"github.com/mattn/go-isatty":         "whether a person reads the output",
+	"github.com/mozillazg/go-unidecode":  "names and messages in ASCII, which is all that oned's drivers read",
+	"github.com/spf13/cobra":             "commands that people type: their words, flags and completion",
+	"github.com/spf13/pflag":             "flags with two dashes",
+	"github.com/stretchr/testify":        "assertions",
+	"github.com/vbauerster/mpb/v8":       "progress bars",
+	"golang.org/x/sync":                  "groups of goroutines with one error",
+	"golang.org/x/sys":                   "system calls that Go's library has not",
+	"golang.org/x/text":                  "names with accents, which Unicode writes in two ways",
+	"golang.org/x/tools":                 "txtar, the form of the scenarios",
+	"github.com/VividCortex/ewma":        "of mpb",
+	"github.com/acarl005/stripansi":      "of mpb",
+	"github.com/mattn/go-runewidth":      "of mpb",
+	"github.com/rivo/uniseg":             "of go-runewidth",
+	"github.com/davecgh/go-spew":         "of testify",
+	"github.com/pmezard/go-difflib":      "what `setup` shows",
+	"gopkg.in/yaml.v3":                   "the variables of the Ansible collection",
 }
 
 // module is what `go list` says of one.
@@ -53,7 +60,7 @@ type module struct {
 
 // The list of modules is that of what is built, with the licence that each one brings along.
 func TestModules(t *testing.T) {
-	shipped, tested := modules(t, "./cmd/..."), modules(t, "-test", "-tags", "embedded,lab,failpoint", "./...")
+	shipped, tested := modules(t, "./cmd/..."), modules(t, "-test", "-tags", "embedded,lab,oned,failpoint", "./...")
 	var text strings.Builder
 	text.WriteString("<!-- Written by go test ./docs -update. -->\n# Modules\n\nGo " + goVersion(t) +
 		" or newer builds the programs, statically and without cgo, of Go's library and these modules\n(`go.mod`, with checksums in `go.sum`). `make vulncheck` compares them with the list of known\nvulnerabilities.\n\n" +

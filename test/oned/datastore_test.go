@@ -151,6 +151,11 @@ func (s *site) makeNetwork() {
 	s.onEach("modprobe", "-a", "tun", "bridge")
 	s.onEach("ip", "link", "add", bridge, "type", "bridge")
 	s.onEach("ip", "link", "set", bridge, "up")
+	s.createNetwork()
+}
+
+// createNetwork creates the virtual network "lan" on the bridge, which must exist on every host.
+func (s *site) createNetwork() {
 	s.creates("onevnet create %s", s.file("lan.txt", `NAME   = "lan"
 VN_MAD = "dummy"
 BRIDGE = "br0"
