@@ -4,6 +4,7 @@ package oned
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"one-clvm/opennebula"
 	"one-clvm/test/guest"
 	"one-clvm/test/lab/cluster"
 	"one-clvm/test/transcript"
@@ -113,8 +115,9 @@ func (a *acceptance) bootNode(n *cluster.Node) {
 	})
 	a.Output(a.T, n, "crm_resource", "--wait")
 	a.await(n.Name+" is monitored", stateTime, func() bool {
-		time.Sleep(3 * time.Second)
-		return strings.Contains(a.admin("onehost show --xml %s", n.Name), "<STATE>2</STATE>")
+		all, err := a.oned.Hosts(a.Context())
+		require.NoError(a, err)
+		return slices.ContainsFunc(all, func(h opennebula.Host) bool { return h.Name == n.Name && h.State == opennebula.HostMonitored })
 	})
 }
 
