@@ -38,7 +38,7 @@ func doctorCommand() *cobra.Command {
 
 doctor drill lists what should have been tried before an installation is relied on; with a name it says what to do, and looks what comes of it.
 
-doctor print FILE prints what the suite ships: sudoers (the agent), sudoers-vmm, sudoers-hook, sudoers-settings (not for sudo-rs), udev, udev-guests, polkit (pkla for 0.105 and older), pacemaker (the order in which systemd stops it). PREFIX is the LV_PREFIX that udev's rules are for.`,
+doctor print FILE prints a file that one-clvm ships: sudoers (the agent), sudoers-vmm, sudoers-hook, sudoers-settings (not for sudo-rs), udev, udev-guests, polkit (pkla for 0.105 and older), pacemaker (the order in which systemd stops it). PREFIX is the LV_PREFIX that udev's rules are for.`,
 		RunE: func(c *cobra.Command, words []string) error {
 			ctx, io := c.Context(), command.StdioOf(c)
 			switch {

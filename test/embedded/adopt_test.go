@@ -93,7 +93,7 @@ func startForAdoption(t *testing.T) *site {
 }
 
 // A volume group of fs_lvm is adopted and given back, whatever is killed on the way; nothing but
-// tags changes, and what was adopted the suite's verbs work with.
+// tags changes, and one-clvm's driver actions work with the adopted disks.
 func TestAdoption(t *testing.T) {
 	s := startForAdoption(t)
 	g, before := s.layOut()

@@ -213,7 +213,7 @@ func (s *site) tuneOned() {
 }
 
 // slowDownProbes adapts the monitoring to emulated nodes, on which each of OpenNebula's probes takes several seconds.
-// With the default periods, the probes would use a node's whole processor.
+// With the default periods, the probes would use a node's whole CPU.
 func (s *site) slowDownProbes() {
 	if !s.version.AtLeast(5, 12, 0) {
 		return

@@ -45,7 +45,7 @@ func startOneDeploy(t *testing.T) *deployment {
 		for _, n := range lab.Nodes {
 			s.prepareKVMNode(n)
 		}
-		require.NoError(s, s.spare.Pause()) // An idle node would take processor time from the hosts.
+		require.NoError(s, s.spare.Pause()) // An idle node would take CPU time from the hosts.
 		s.hostsAre("kvm", "kvm")
 		s.creates("onevnet create %s", s.file("service.txt", serviceNetwork))
 		s.hostsAnswer()
@@ -138,7 +138,7 @@ echo '10.0.2.2 fe.example.com fe' >> /etc/hosts
 `
 
 // emulatedHardwareScript gives the LUN the name that multipathd would, and gives pcs the time that an emulated
-// processor needs. "pcs cluster setup" has no option for its timeout. Without a user manager for each SSH login, the
+// CPU needs. "pcs cluster setup" has no option for its timeout. Without a user manager for each SSH login, the
 // drivers' connections are faster.
 const emulatedHardwareScript = `
 echo 'KERNEL=="sda", SYMLINK+="mapper/san"' > /etc/udev/rules.d/62-multipath.rules

@@ -42,7 +42,7 @@ timeout = 120
 remote_tmp = /var/tmp/ansible-$USER
 `
 
-// slowNodeSettings are the timeouts that emulated processors need.
+// slowNodeSettings are the timeouts that emulated CPUs need.
 const slowNodeSettings = "CONNECT_TIMEOUT=120\nSTART_TIMEOUT=240\nSHUTDOWN_TIMEOUT=120\nSETTLE_TIMEOUT=120\n"
 
 // prepareReader creates the files that the reader would download or build. Their guest is a boot sector, because the

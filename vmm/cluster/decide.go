@@ -209,7 +209,7 @@ func freeze(o Order, s State, longest Step) []Step {
 func disable() Step { return Step{Action: Disable, Late: []Step{{Action: Disable}}} }
 
 // decideShutdown asks the guest while the cluster looks on: a guest that does not shut down
-// goes on running, and the verb fails, unless the order has DestroyOnTimeout.
+// goes on running, and the action fails, unless the order has DestroyOnTimeout.
 func decideShutdown(o Order, s State) (Plan, error) {
 	c := s.Service
 	if err := s.hypervisorAnswers(o); err != nil {
