@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 
 	"one-clvm/test/lab/profile"
 	"one-clvm/test/lab/qemu"
@@ -14,11 +13,7 @@ import (
 // it was told before.
 func (c *Cluster) Boot(ctx context.Context, n *Node) error {
 	n.hangUp()
-	n.spec.MemoryShared, n.spec.Incoming = false, false
-	n.spec.Memory = filepath.Join(c.Directory, n.Name+".memory")
-	if err := emptyFile(n.spec.Memory, n.spec.MemorySize); err != nil {
-		return err
-	}
+	n.spec.Memory, n.spec.MemoryShared, n.spec.Incoming = "", false, false
 	var err error
 	if n.machine, err = qemu.Start(n.spec); err != nil {
 		return err

@@ -193,8 +193,11 @@ func (c *Cluster) boot(ctx context.Context, directory string, keepMemory bool) e
 			}
 		}
 		s.Disks = disks(directory)
+		s.Memory, s.MemoryShared, s.Incoming = "", keepMemory, false
+		if !keepMemory {
+			return nil
+		}
 		s.Memory = filepath.Join(directory, s.Name+".memory")
-		s.MemoryShared, s.Incoming = keepMemory, false
 		return emptyFile(s.Memory, s.MemorySize)
 	})
 	if err != nil {

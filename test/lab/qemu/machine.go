@@ -29,7 +29,8 @@ type Spec struct {
 	Kernel, Initramfs, RootFS string
 	CommandLine               []string // added to the kernel's
 	// Memory is a file, mapped; MemorySize bytes are the machine's. With MemoryShared
-	// the file gets what the machine writes; else only this machine sees it.
+	// the file gets what the machine writes; else only this machine sees it. If Memory is empty,
+	// the machine has anonymous memory, which the host can back with huge pages.
 	Memory       string
 	MemorySize   int64
 	MemoryShared bool
@@ -100,10 +101,6 @@ func (s Spec) PIDFile() string { return s.file(".pid") }
 
 // Arguments is QEMU's command line.
 func (s Spec) Arguments() []string {
-	share := "off"
-	if s.MemoryShared {
-		share = "on"
-	}
 	memory := fmt.Sprintf("%dM", s.MemorySize>>20)
 	restrict := "on"
 	if s.ReachesHost {
@@ -112,7 +109,7 @@ func (s Spec) Arguments() []string {
 	args := []string{
 		"-name", s.Name, "-accel", "tcg,tb-size=512", "-cpu", processor, "-smp", "1",
 		"-M", "q35,usb=off,vmport=off,smbus=off,i8042=off,hpet=on,memory-backend=ram",
-		"-m", memory, "-object", "memory-backend-file,id=ram,size=" + memory + ",mem-path=" + s.Memory + ",share=" + share,
+		"-m", memory, "-object", s.memoryBackend() + ",id=ram,size=" + memory,
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=allow",
 		"-kernel", s.Kernel, "-initrd", s.Initramfs, "-append", strings.Join(append([]string{kernelOptions + clockOption()}, s.CommandLine...), " "),
 		"-serial", "file:" + s.Console(), "-qmp", "unix:" + s.Monitor() + ",server=on,wait=off", "-pidfile", s.PIDFile(),
@@ -155,6 +152,16 @@ func (s Spec) Arguments() []string {
 		args = append(args, "-S", "-incoming", "defer")
 	}
 	return args
+}
+
+func (s Spec) memoryBackend() string {
+	switch {
+	case s.Memory == "":
+		return "memory-backend-ram"
+	case s.MemoryShared:
+		return "memory-backend-file,mem-path=" + s.Memory + ",share=on"
+	}
+	return "memory-backend-file,mem-path=" + s.Memory + ",share=off"
 }
 
 func (d Disk) device() string { return d.ID + "-device" }
