@@ -174,7 +174,7 @@ func TestWhatNobodyUsesIsPruned(t *testing.T) {
 }
 
 func TestSelectedRelease(t *testing.T) {
-	for value, want := range map[string]debian.Release{"": debian.Bookworm, "13": debian.Trixie, "12": debian.Bookworm} {
+	for value, want := range map[string]debian.Release{"": debian.Trixie, "13": debian.Trixie, "12": debian.Bookworm} {
 		t.Setenv(ReleaseVariable, value)
 		release, err := SelectedRelease()
 		require.NoError(t, err)
