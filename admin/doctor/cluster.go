@@ -36,7 +36,6 @@ func lockManagers(j *judge, n Node, f *facts.Facts) {
 }
 
 func lockManager(j *judge, n Node, f *facts.Facts, g lvm2.GroupState) {
-	join := "vgchange --lockstart " + g.Name
 	switch {
 	case g.LockManager == "dlm" && f.Cluster == nil:
 		j.fail(n.Name, start(n, "corosync", "corosync"), "volume group %s is locked by dlm, and no cluster runs here", g.Name)
@@ -45,11 +44,9 @@ func lockManager(j *judge, n Node, f *facts.Facts, g lvm2.GroupState) {
 	case g.LockManager == "sanlock" && f.Sanlock == nil:
 		j.fail(n.Name, start(n, "sanlock", "sanlock daemon"), "sanlock does not answer: no lock of volume group %s can be had", g.Name)
 	case f.LVM.Lockspaces == nil:
-		f := start(n, "lvmlockd", "lvmlockd --adopt 1 -g "+g.LockManager)
-		f.Command += " && " + join
-		j.fail(n.Name, f, "lvmlockd does not answer: no lock of volume group %s can be had", g.Name)
+		j.fail(n.Name, startLVMLockdFix(j, n, f, g), "lvmlockd does not answer: no lock of volume group %s can be had", g.Name)
 	case !slices.Contains(f.LVM.Lockspaces, g.Name):
-		j.fail(n.Name, lockstart(n, f, g), "the lock space of volume group %s is not started", g.Name)
+		j.fail(n.Name, lockstartFix(j, n, f, g), "the lock space of volume group %s is not started", g.Name)
 	case g.LockManager == "dlm":
 		space, _ := f.DLM.Lockspace("lvm_" + g.Name)
 		if space.Changing {

@@ -163,7 +163,7 @@ var faults = []struct {
 		"lock manager", "node2", Fail, "not started", "node2", "vgchange --lockstart vg-one"},
 	{"a lock space that was left behind", func(_ *View, one, two *facts.Facts) {
 		one.LVM.Version, two.LVM.Version, two.LVM.Lockspaces = "2.03.31", "2.03.31", []string{}
-	}, "lock manager", "node2", Fail, "not started", "node2", "vgchange --lockstart --lockopt adopt vg-one"},
+	}, "lock manager", "node2", Fail, "not started", "node2", "/usr/libexec/one-clvm/tm-clvm recover-locks"},
 	{"the same lock space with an older LVM", func(_ *View, _, two *facts.Facts) { two.LVM.Lockspaces = []string{} },
 		"lock manager", "node2", Fail, "not started", "node2", "systemctl reboot"},
 	{"lvmlockd is dead", func(_ *View, _, two *facts.Facts) { two.LVM.Lockspaces = nil; two.Systemd = true },
@@ -226,10 +226,18 @@ var faults = []struct {
 		"active", "node1", Fail, "without a lock: another node can have it, too. Power its VM off before", "node1", "lvchange -an vg-one/lv-one-42-0"},
 	{"active with a lock that was left behind", func(_ *View, one, two *facts.Facts) {
 		one.LVM.Version, two.LVM.Version, one.LVM.Orphans, one.LVM.Locks = "2.03.31", "2.03.31", one.LVM.Locks, map[string]lvm.Mode{}
-	}, "active", "node1", Fail, "left by an lvmlockd that died", "node1", "lvchange -aey --lockopt adoptlv vg-one/lv-one-42-0"},
+	}, "active", "node1", Fail, "left by an lvmlockd that died", "node1", "/usr/libexec/one-clvm/tm-clvm recover-locks"},
 	{"the same with an older LVM", func(_ *View, one, _ *facts.Facts) {
 		one.LVM.Orphans, one.LVM.Locks = one.LVM.Locks, map[string]lvm.Mode{}
 	}, "active", "node1", Fail, "Power the node's VMs off before", "node1", "systemctl reboot"},
+	{"an outdated drop-in would hang lvmlockd", func(_ *View, one, two *facts.Facts) {
+		one.LVM.Version, two.LVM.Version = "2.03.31", "2.03.31"
+		two.Files[facts.LVMLockdFile] = facts.File{Content: "[Service]\nExecStart=\nExecStart=/sbin/lvmlockd --foreground --adopt 1\n"}
+	}, "volume group", "node2", Warn, "hangs every LVM command", "node2", "/usr/libexec/one-clvm/tm-clvm setup node --run"},
+	{"lvmlockd 2.03.31 is dead", func(_ *View, one, two *facts.Facts) {
+		one.LVM.Version, two.LVM.Version, two.LVM.Lockspaces, two.Systemd = "2.03.31", "2.03.31", nil, true
+	}, "lock manager", "node2", Fail, "lvmlockd does not answer", "node2",
+		"/usr/libexec/one-clvm/tm-clvm recover-locks --prepare && systemctl start lvmlockd && /usr/libexec/one-clvm/tm-clvm recover-locks && vgchange --lockstart vg-one"},
 	{"an lvmlockd that would leave its locks", func(_ *View, _, two *facts.Facts) { two.LVM.Forgets = true },
 		"volume group", "node2", Warn, "without --adopt 1", "node2", "/usr/libexec/one-clvm/tm-clvm setup node"},
 	{"active and removed", func(_ *View, one, _ *facts.Facts) { one.LVM.Volumes = nil },

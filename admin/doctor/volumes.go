@@ -107,7 +107,7 @@ func groupsVisible(j *judge) {
 			j.fail("", fix(some, "vgchange --lock-type dlm %s", group), "volume group %s has no lock manager, and more than one node sees it: two that change it at once lose volumes; %s", group, j.allOff(group))
 		}
 		oldCopies(j, group)
-		adoption(j, group)
+		checkLockRecovery(j, group)
 		if len(seen) > 1 {
 			j.warn("", nil, "volume group %s is not the same on all nodes: there are %d of that name, each on its own disks (right only for nodes that do not share a SAN)", group, len(seen))
 		}
@@ -129,50 +129,6 @@ func oldCopies(j *judge, group string) {
 			j.fail(n.Name, withoutLvmetad(n), "lvmetad has an old copy of volume group %s: an LVM command that is typed there would write it back, and volumes made since would be lost", group)
 		}
 	})
-}
-
-// adoptsSince is the first LVM whose lvmlockd can take over locks, adoptsOneSince the first that can be asked
-// to for one volume.
-const (
-	adoptsSince    = "2.03.10"
-	adoptsOneSince = "2.03.25"
-)
-
-// adoption: the VMs of a node whose lvmlockd has died cannot start anywhere once they are off, unless the next
-// one takes their locks over.
-func adoption(j *judge, group string) {
-	j.each(func(n Node, f *facts.Facts) {
-		if g, ok := state(f, group); !ok || !lvmlockd(g) || !f.LVM.Forgets || older(f.LVM.Version, adoptsSince) {
-			return
-		}
-		j.warn(n.Name, fix(n.Name, "%s setup node", j.FrontEnd.Program), "lvmlockd runs without --adopt 1: if it dies, the VMs of this node can start nowhere until the node is restarted. What the command sets counts from the next start of the node; where Pacemaker starts lvmlockd, set the resource's parameter adopt to 1")
-	})
-}
-
-// lockstart starts a lock space. One that an lvmlockd left which died is there still, and the next one does not
-// make it anew.
-func lockstart(n Node, f *facts.Facts, g lvm2.GroupState) *Fix {
-	left := g.LockManager == "sanlock" && slices.Contains(f.Sanlock.Lockspaces, "lvm_"+g.Name)
-	if g.LockManager == "dlm" {
-		_, left = f.DLM.Lockspace("lvm_" + g.Name)
-	}
-	switch {
-	case !left:
-		return fix(n.Name, "vgchange --lockstart %s", g.Name)
-	case older(f.LVM.Version, adoptsOneSince):
-		return fix(n.Name, "systemctl reboot")
-	}
-	return fix(n.Name, "vgchange --lockstart --lockopt adopt %s", g.Name)
-}
-
-// orphaned is a volume whose lock nobody can give back.
-func orphaned(j *judge, n Node, f *facts.Facts, a facts.Active) {
-	how := map[lvm.Mode]string{lvm.Exclusive: "-aey", lvm.Shared: "-asy"}[f.LVM.Orphans[a.UUID]]
-	help, first := fix(n.Name, "lvchange %s --lockopt adoptlv %s/%s", how, a.Group, a.Name), ""
-	if older(f.LVM.Version, adoptsOneSince) {
-		help, first = fix(n.Name, "systemctl reboot"), ". Power the node's VMs off before"
-	}
-	j.fail(n.Name, help, "the lock of %s/%s was left by an lvmlockd that died: its VM runs on, but it cannot move, nor start once it is off%s", a.Group, a.Name, first)
 }
 
 func withoutLvmetad(n Node) *Fix {
@@ -359,7 +315,7 @@ func stale(j *judge) {
 				j.fail(n.Name, fix(n.Name, "dmsetup remove %s", mapperName(a)), "%s/%s is active, and LVM has no such volume any more: its blocks may be another VM's by now", a.Group, a.Name)
 			case !v.Tags.Has(lvm.TagOurs):
 			case f.LVM.Orphans[a.UUID] != lvm.Off:
-				orphaned(j, n, f, a)
+				reportOrphanLock(j, n, f, a)
 			case f.LVM.Locks != nil && lvmlockd(g) && v.Origin == "" && f.LVM.Locks[a.UUID] == lvm.Off:
 				j.fail(n.Name, off, "%s/%s is active without a lock: another node can have it, too. Power its VM off before the command, and resume it afterwards", a.Group, a.Name)
 			default:

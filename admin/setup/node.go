@@ -200,13 +200,21 @@ func (n Node) pacemaker() (Change, error) {
 	return c, err
 }
 
-// adoptionFile comes before what an administrator sets (systemctl edit), and before Pacemaker's own for a service
-// that it starts.
-const adoptionFile = "/etc/systemd/system/lvmlockd.service.d/10-one-clvm.conf"
+// lvmlockdDropIn restarts a crashed lvmlockd and recovers its locks. The argument is the distribution's command.
+//
+// The same text suits every LVM, so it stays valid after an upgrade of the distribution. A failed recovery must not
+// stop lvmlockd, and a timeout must not kill an LVM command.
+const lvmlockdDropIn = `[Service]
+Restart=on-failure
+TimeoutStartSec=0
+ExecStartPre=-/usr/libexec/one-clvm/tm-clvm recover-locks --prepare
+ExecStart=
+ExecStart=%s --adopt 1
+ExecStartPost=-/usr/libexec/one-clvm/tm-clvm recover-locks
+`
 
-// lvmlockd takes over the locks of one that died if both run with --adopt 1, which has no other place than its
-// command. Pacemaker's own agent gives it that, and there systemd does not start it. Before LVM 2.03.10 it does
-// nothing.
+// lvmlockd returns the change that installs lvmlockdDropIn if systemd starts lvmlockd. If Pacemaker starts lvmlockd,
+// a crash of lvmlockd gets the node fenced, which releases the locks.
 func (n Node) lvmlockd() (Change, error) {
 	if !n.enabled("lvmlockd") {
 		return Change{}, nil
@@ -215,13 +223,12 @@ func (n Node) lvmlockd() (Change, error) {
 	if unit.Missing {
 		unit, err = n.read("/lib/systemd/system/lvmlockd.service")
 	}
-	const starts = "\nExecStart=" // an empty one takes the unit's away
-	_, command, found := strings.Cut(unit.Before, starts)
+	_, command, found := strings.Cut(unit.Before, "\nExecStart=")
 	if !found {
 		return Change{}, err
 	}
 	command, _, _ = strings.Cut(command, "\n")
-	c, err := n.shipped(adoptionFile, "[Service]\nRestart=on-failure"+starts+starts+command+" --adopt 1\n", 0o644)
+	c, err := n.shipped(facts.LVMLockdFile, fmt.Sprintf(lvmlockdDropIn, command), 0o644)
 	c.Then = "systemctl daemon-reload" // it counts from the next start: the locks of this one are in use
 	return c, err
 }

@@ -361,7 +361,8 @@ func TestLocksAreAdopted(t *testing.T) {
 	c, err = n.lvmlockd()
 	require.NoError(t, err)
 	makeAll(t, []Change{c})
-	assert.Contains(t, get(t, filepath.Join(n.Root, adoptionFile)), "\nExecStart=\nExecStart=/sbin/lvmlockd --foreground $OPTIONS --adopt 1\n")
+	assert.Contains(t, get(t, filepath.Join(n.Root, facts.LVMLockdFile)),
+		" recover-locks --prepare\nExecStart=\nExecStart=/sbin/lvmlockd --foreground $OPTIONS --adopt 1\nExecStartPost=-")
 	c, err = n.lvmlockd()
 	require.NoError(t, err)
 	assert.False(t, c.needed())

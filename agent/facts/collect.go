@@ -61,13 +61,14 @@ const (
 	QemuFile        = "/etc/libvirt/qemu.conf"
 	LibvirtFile     = "/etc/libvirt/libvirtd.conf"
 	OrderFile       = "/etc/systemd/system/pacemaker.service.d/one-clvm.conf"
+	LVMLockdFile    = "/etc/systemd/system/lvmlockd.service.d/10-one-clvm.conf" // applies before "systemctl edit" and Pacemaker's drop-in
 	DevicesFile     = "/etc/lvm/devices/system.devices"
 )
 
 // inspectedFiles, and of those that may hold secrets the settings that are told.
 var inspectedFiles = map[string][]string{
 	SudoersFile: nil, SudoersVMM: nil, SudoersHook: nil, SudoersSettings: nil, UdevFile: nil, UdevGuests: nil, cxmrc.AgentPath: nil, PolkitOld: nil, PolkitFile: nil,
-	QemuFile: {"user", "group", "dynamic_ownership"}, LibvirtFile: {"unix_sock_group"},
+	LVMLockdFile: nil, QemuFile: {"user", "group", "dynamic_ownership"}, LibvirtFile: {"unix_sock_group"},
 }
 
 // Packaged are where packages put the files that an administrator would put elsewhere, and

@@ -38,7 +38,7 @@ func program() *cobra.Command {
 	root.AddCommand(
 		configCommand(), vgCommand(), volumesCommand(), auditCommand(),
 		doctorCommand(), setupCommand(), trialCommand(), adoptCommand(), releaseCommand(),
-		gfs2Command(), mkimageCommand(), reapCommand(), wipeFreeCommand(), pvmoveCommand(), agentCommand())
+		gfs2Command(), mkimageCommand(), reapCommand(), wipeFreeCommand(), pvmoveCommand(), recoverLocksCommand(), agentCommand())
 	root.AddGroup(&cobra.Group{ID: command.Verbs, Title: "Verbs of the transfer manager and of the datastore driver, as oned calls them"})
 	root.AddCommand(verbs()...)
 	return command.Program(root)

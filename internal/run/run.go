@@ -61,6 +61,9 @@ type Result struct {
 // ErrStillRunning says that the deadline passed and the program was left running.
 var ErrStillRunning = errors.New("still running when the deadline passed; it was not killed")
 
+// ErrNotFound reports that the program is not installed.
+var ErrNotFound = exec.ErrNotFound
+
 // Runner runs programs. Exec is the real one; tests put their own in its place.
 type Runner interface {
 	// Run waits for the program to end. A status other than 0 is an *Error; the
@@ -243,7 +246,7 @@ func LookPath(name string) (string, error) {
 			return full, nil
 		}
 	}
-	return "", fmt.Errorf("program %s: %w in %s", name, exec.ErrNotFound, Path)
+	return "", fmt.Errorf("program %s: %w in %s", name, ErrNotFound, Path)
 }
 
 // Installed says whether a program is found.

@@ -87,20 +87,20 @@ type dlmLocks struct {
 //	id 00000002 gr NL rq IV pid 171 master 1 "pfMFZ0-IrGb-…"     this node's, node 1 is the master
 //
 // A lock that is not held any more is kept as NL.
-var lockdumpLine = lazyregexp.New(`^id [0-9a-f]+ gr (\w+) rq \w+ pid \d+ (MSTCPY|master) (\d{1,9}) "([^"]*)"$`)
+var lockdumpLine = lazyregexp.New(`^id [0-9a-f]+ gr (\w+) rq \w+ pid (\d+) (MSTCPY|master) (\d{1,9}) "([^"]*)"$`)
 
 func parseLockdump(output, resource string) dlmLocks {
 	locks := dlmLocks{others: map[int]lvm.Mode{}}
 	for line := range strings.Lines(output) {
 		m := lockdumpLine.FindStringSubmatch(strings.TrimSpace(line))
-		if m == nil || m[4] != resource {
+		if m == nil || m[5] != resource {
 			continue
 		}
 		locks.listed = true
-		id, _ := strconv.Atoi(m[3]) // up to nine digits cannot fail
+		id, _ := strconv.Atoi(m[4]) // up to nine digits cannot fail
 		mode := dlmMode(m[1])
 		switch {
-		case m[2] == "master":
+		case m[3] == "master":
 			locks.master = id
 		case mode != lvm.Off:
 			locks.others[id] = stronger(locks.others[id], mode)
@@ -109,19 +109,27 @@ func parseLockdump(output, resource string) dlmLocks {
 	return locks
 }
 
+const mountDebugfs = "run mount -t debugfs none /sys/kernel/debug unless that is mounted"
+
 // keptByDLM asks the kernel for the locks that this node holds.
 func (g *Group) keptByDLM(ctx context.Context) (lockTable, error) {
 	text, err := g.query(ctx, "dlm_tool", "lockdump", "-M", g.lockspaceName())
 	if err != nil {
-		return nil, fmt.Errorf("%w; run mount -t debugfs none /sys/kernel/debug unless that is mounted", err)
+		return nil, fmt.Errorf("%w; %s", err, mountDebugfs)
 	}
+	return parseDLMLocks(text, func(string) bool { return true }), nil
+}
+
+// parseDLMLocks returns this node's locks in the output of dlm_tool lockdump. include selects them by the ID of the
+// thread that owns them.
+func parseDLMLocks(output string, include func(owner string) bool) lockTable {
 	held := lockTable{}
-	for line := range strings.Lines(text) {
-		if m := lockdumpLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil && m[2] == "master" {
-			held[m[4]] = stronger(held[m[4]], dlmMode(m[1]))
+	for line := range strings.Lines(output) {
+		if m := lockdumpLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil && m[3] == "master" && include(m[2]) {
+			held[m[5]] = stronger(held[m[5]], dlmMode(m[1]))
 		}
 	}
-	return held, nil
+	return held
 }
 
 func dlmMode(word string) lvm.Mode {

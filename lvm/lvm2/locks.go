@@ -47,7 +47,7 @@ func lockManager(attr, lockType string) (string, error) {
 func byLVMLockd(manager string) bool { return manager == managerDLM || manager == managerSanlock }
 
 // lockspaceName returns the name of the VG's lockspace in dlm or sanlock.
-func (g *Group) lockspaceName() string { return "lvm_" + g.name }
+func (g *Group) lockspaceName() string { return lockspacePrefix + g.name }
 
 // lockctl is lvmlockd's control program.
 const lockctl = "lvmlockctl"

@@ -117,49 +117,6 @@ func TestHolderDies(t *testing.T) {
 	t.Logf("the survivor has the volume %s after the death of its holder", time.Since(started).Round(time.Millisecond))
 }
 
-// TestLVMLockdDies: the next one takes its locks over if both were told to. Else they are known as left behind.
-func TestLVMLockdDies(t *testing.T) {
-	t.Parallel()
-	for _, p := range []profile.Profile{profile.Cluster, profile.Sanlock} {
-		t.Run(p.Name, func(t *testing.T) {
-			t.Parallel()
-			c, one, two := onNodes(t, p)
-			n := c.Nodes[0]
-			succeeded := func(options string) {
-				c.Output(t, n, "sh", "-c", "pkill -KILL -x lvmlockd; while pgrep -x lvmlockd; do :; done; exec lvmlockd -g "+p.LockManager+options+" < /dev/null > /dev/null 2>&1")
-			}
-			inspect := func() lvm2.Inspection {
-				i, err := lvm2.Inspect(t.Context(), n, []string{lab.Group})
-				require.NoError(t, err)
-				return i
-			}
-			v, err := one.Activate(t.Context(), disk, lvm.Exclusive)
-			require.NoError(t, err)
-			succeeded(" --adopt 1")
-			for began := time.Now(); inspect().Locks[v.UUID] != lvm.Exclusive; { // it does so once it runs
-				require.Less(t, time.Since(began), time.Minute)
-			}
-			assert.False(t, inspect().Forgets)
-			assert.Empty(t, inspect().Orphans)
-			_, err = two.Activate(t.Context(), disk, lvm.Exclusive)
-			require.ErrorIs(t, err, lvm.ErrLocked)
-			for _, mode := range []lvm.Mode{lvm.Off, lvm.Exclusive} {
-				_, err = one.Activate(t.Context(), disk, mode)
-				require.NoError(t, err, "it is its own again")
-			}
-
-			succeeded("")
-			i := inspect()
-			assert.True(t, i.Forgets)
-			assert.Empty(t, i.Locks)
-			assert.Equal(t, map[string]lvm.Mode{v.UUID: lvm.Exclusive}, i.Orphans)
-			_, err = n.Output(t.Context(), "vgchange", "--lockstart", lab.Group)
-			t.Logf("vgchange --lockstart: %v", err)
-			assert.Empty(t, inspect().Lockspaces, "it does not start a lock space that is there")
-		})
-	}
-}
-
 // TestGuestsGroupOnRealLVM: a guest makes a volume group inside its disk. The node's LVM
 // is set up as carelessly as it can be; the suite's calls do not see that group.
 func TestGuestsGroupOnRealLVM(t *testing.T) {

@@ -196,7 +196,7 @@ func TestMessages(t *testing.T) {
 		`  LV vg/a lock failed: storage failed for sanlock leases`:                                 {ErrNoLockManager, "multipath -ll"},
 		`  LV vg/a lock failed: io timeout.`:                                                       {ErrNoLockManager, "multipath -ll"},
 		`  LV vg/a lock failed: sanlock lease needs repair.`:                                       {ErrNoLockManager, "lvchange -aey --lockopt repairlv vg-x/VOLUME"},
-		`  LV vg/a lock failed: orphan lock needs to be adopted.`:                                  {ErrNoLockManager, "--lockopt adoptlv vg-x/VOLUME"},
+		`  LV vg/a lock failed: orphan lock needs to be adopted.`:                                  {ErrNoLockManager, "tm-clvm recover-locks"},
 		`  VG vg lock failed: lock manager error.`:                                                 {ErrNoLockManager, "journalctl -u lvmlockd"},
 		`  LV vg/a lock failed: storage errors for sanlock leases`:                                 {ErrNoLockManager, "multipath -ll"},
 		`  LV vg/a lock failed: error -221`:                                                        {ErrNoLockManager, "journalctl -u lvmlockd"},

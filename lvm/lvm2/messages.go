@@ -55,7 +55,7 @@ var messages = []message{
 	{lazyregexp.New(`failed: sanlock lease needs repair`), ErrNoLockManager, // since 2.03.33
 		"if no other node uses VG, run this once on the node: vgs --lockopt repair VG; for a volume: lvchange -aey --lockopt repairlv VG/VOLUME"},
 	{lazyregexp.New(`lock failed: orphan lock needs to be adopted`), ErrNoLockManager, // since 2.03.25
-		"an lvmlockd that died has left it: lvchange -aey --lockopt adoptlv VG/VOLUME takes it over, as does lvmlockd --adopt 1 by itself"},
+		"a crashed lvmlockd has left this lock; run tm-clvm recover-locks on this node"},
 	{lazyregexp.New(`lockspace is inactive|lock start in progress`), ErrNoLockManager, startLockspace},
 	{lazyregexp.New(`VG \S+ lock failed: removed`), lvm.ErrNoGroup,
 		"another node has removed or renamed VG; run vgs on that node"},

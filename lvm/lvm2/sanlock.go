@@ -148,13 +148,19 @@ func (g *Group) keptBySanlock(ctx context.Context) (lockTable, error) {
 	if err != nil {
 		return nil, err
 	}
+	return parseSanlockLocks(text, g.lockspaceName(), func(bool) bool { return true }), nil
+}
+
+// parseSanlockLocks returns the leases of a lockspace in the output of sanlock client status. include selects them by
+// whether they are orphans.
+func parseSanlockLocks(output, lockspace string, include func(orphan bool) bool) lockTable {
 	held := lockTable{}
-	for line := range strings.Lines(text) {
-		if m := heldLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil && m[1] == g.lockspaceName() {
+	for line := range strings.Lines(output) {
+		if m := heldLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil && m[1] == lockspace && include(m[4] != "") {
 			held[m[2]] = map[bool]lvm.Mode{true: lvm.Shared, false: lvm.Exclusive}[m[3] == "SH"]
 		}
 	}
-	return held, nil
+	return held
 }
 
 // hostUUID is what sanlock puts before a host's name that nobody configured.

@@ -41,7 +41,10 @@ func TestTroubles(t *testing.T) {
 		name       string
 		make, mend func()
 	}{
-		{"lvmlockd was killed", do("pkill", "-KILL", "-x", "lvmlockd"), do("sh", "-c", "lvmlockd --adopt 1 -g dlm < /dev/null > /dev/null 2>&1")},
+		{"lvmlockd was killed", do("pkill", "-KILL", "-x", "lvmlockd"), func() {
+			s.RestartLVMLockd(s.T, two, "--adopt", "1")
+			s.Output(s.T, two, cluster.Program, "recover-locks")
+		}},
 		{"the lock manager is frozen", do("pkill", "-STOP", "-x", "lvmlockd"), do("pkill", "-CONT", "-x", "lvmlockd")},
 		{"the SAN is slow", slow(5), slow(0)},
 		{"the front-end is away", links((*cluster.Node).Cut), links((*cluster.Node).Heal)},

@@ -150,18 +150,8 @@ func startSanlock(ctx context.Context) error {
 	return startLVMLockd(ctx, profile.LockSanlock)
 }
 
-// startLVMLockd starts lvmlockd with lock adoption. From LVM 2.03.25, lvmlockd hangs if its adopt file lists a lockspace.
-// After Debian 12, this function therefore puts a directory in the place of that file.
+// startLVMLockd starts lvmlockd with the options that Pacemaker's resource agent uses.
 func startLVMLockd(ctx context.Context, manager string) error {
-	release, err := os.ReadFile("/etc/debian_version")
-	if err != nil {
-		return err
-	}
-	if !strings.HasPrefix(string(release), "12.") {
-		if err := os.MkdirAll("/run/lvm/lvmlockd.adopt", 0o700); err != nil {
-			return err
-		}
-	}
 	return call(ctx, "lvmlockd", "--adopt", "1", "-g", manager)
 }
 
