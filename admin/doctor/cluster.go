@@ -15,7 +15,6 @@ import (
 	"one-clvm/internal/mounts"
 	"one-clvm/lvm/lvm2"
 	"one-clvm/opennebula"
-	"one-clvm/opennebula/onedconf"
 )
 
 // sharedGroups are the groups of oned's datastores that a lock manager of lvmlockd serves.
@@ -106,7 +105,7 @@ func members(j *judge, n Node, f *facts.Facts) {
 	}
 	for name := range present {
 		if host := j.host(n.Name); host.Name != "" && j.host(name).Name == "" { // all nodes of a cluster have one driver
-			j.warn(n.Name, fix("", "%s", j.createHost(name, cmp.Or(host.VMMAD, onedconf.ClusterDriver))), "the cluster has a node %s that is no host of OpenNebula: VMs may be started there behind its back", name)
+			j.warn(n.Name, fix("", "%s", j.createHost(name, host)), "the cluster has a node %s that is no host of OpenNebula: VMs may be started there behind its back", name)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -143,7 +144,12 @@ func (v *View) chooseIM(vmm string) string {
 	return onedconf.StockDriver
 }
 
-// createHost returns the command that registers a node as a host.
-func (v *View) createHost(node, vmm string) string {
-	return fmt.Sprintf("onehost create %s -i %s -v %s", node, v.chooseIM(vmm), vmm)
+// createHost returns the command that registers a node as a host, with the drivers and in the cluster of its peer.
+func (v *View) createHost(node string, peer opennebula.Host) string {
+	vmm := cmp.Or(peer.VMMAD, onedconf.ClusterDriver)
+	command := fmt.Sprintf("onehost create %s -i %s -v %s", node, v.chooseIM(vmm), vmm)
+	if peer.ClusterID > 0 {
+		command += fmt.Sprintf(" -c %d", peer.ClusterID)
+	}
+	return command
 }
