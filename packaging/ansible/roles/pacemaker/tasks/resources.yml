@@ -7,7 +7,7 @@
       {{ ['pcs', 'stonith', 'create', 'fence-' ~ node_name, fencing.agent, 'pcmk_host_list=' ~ node_name]
          + (item == groups.node | first) | ternary(['pcmk_delay_base=5s'], [])
          + options | map(attribute='key') | zip(options | map(attribute='value')) | map('join', '=') | list }}
-    unless: [pcs, stonith, config, "fence-{{ node_name }}"]
+    unless: [cibadmin, --query, --xpath, "//primitive[@id='fence-{{ node_name }}']"]
   loop: "{{ ansible_play_hosts }}"
   when: fencing.agent is defined
   vars:
