@@ -41,11 +41,13 @@ func startServices(ctx context.Context, o options) error {
 		case profile.LockSanlock:
 			return startSanlock(ctx)
 		}
-		if !o.profile.Pacemaker {
-			return nil
+		if o.profile.Pacemaker {
+			if err := startPacemaker(ctx, o.profile); err != nil {
+				return err
+			}
 		}
-		if err := startPacemaker(ctx, o.profile); err != nil {
-			return err
+		if !o.profile.StartsLibvirt() {
+			return nil
 		}
 		// Last: what it does at its start would keep the only processor from the others.
 		return startLibvirt(ctx)

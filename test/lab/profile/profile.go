@@ -40,8 +40,17 @@ func (p Profile) Trees() []string {
 	if p.Pacemaker {
 		trees = append(trees, "pacemaker")
 	}
+	if p.StartsLibvirt() {
+		trees = append(trees, "libvirt")
+	}
+	if p.OpenNebula && !p.Bare {
+		trees = append(trees, "opennebula")
+	}
 	return append(trees, p.Name)
 }
+
+// StartsLibvirt reports whether the lab configures and starts libvirtd on the nodes.
+func (p Profile) StartsLibvirt() bool { return p.Pacemaker || p.OpenNebula && !p.Bare }
 
 // Lock managers of volume groups, as LVM calls them.
 const (
@@ -73,13 +82,18 @@ var (
 	// Hosts are for a front-end with a real oned, which leads VMs on them.
 	Hosts = Profile{Name: "hosts", Nodes: 2, LockManager: LockDLM, SharedHome: true, Pacemaker: true, OpenNebula: true,
 		About: "as ha, for an OpenNebula on this machine, without the suite"}
+	// KVMHost is a host for OpenNebula's own LVM drivers.
+	KVMHost = Profile{Name: "kvm-host", Nodes: 1, LockManager: LockNone, OpenNebula: true,
+		About: "one node with libvirt and plain LVM, for an OpenNebula on this machine"}
 	// Debian is for the playbook and the manual's example.
 	Debian = Profile{Name: "debian", Nodes: 3, LockManager: LockNone, Bare: true, OpenNebula: true,
 		About: "three nodes as Debian installs them, with systemd, pcs and libvirt, and an empty SAN"}
 )
 
 // All are the profiles in the order of the manual.
-func All() []Profile { return []Profile{Single, Cluster, Sanlock, Legacy, HA, HASingle, Hosts, Debian} }
+func All() []Profile {
+	return []Profile{Single, Cluster, Sanlock, Legacy, HA, HASingle, Hosts, KVMHost, Debian}
+}
 
 // Named is the profile of that name.
 func Named(name string) (Profile, error) {

@@ -17,5 +17,5 @@ func TestNamed(t *testing.T) {
 		assert.Equal(t, p.Name, p.Trees()[len(p.Trees())-1], "its own files come last")
 	}
 	_, err := Named("none")
-	assert.ErrorContains(t, err, "[single cluster sanlock legacy ha ha-single hosts debian]")
+	assert.ErrorContains(t, err, "[single cluster sanlock legacy ha ha-single hosts kvm-host debian]")
 }
