@@ -60,7 +60,7 @@ var elsewhere = map[string]string{
 	"resource.released":      "the same",
 	"resource.reclaimed":     "the same: the next start waits for LVM, too",
 	"resource.killed":        "the same: the next stop finds the VM gone",
-	"poweroff.recorded":      "the same: Pacemaker restarts the VM, and the next poll removes the file",
+	"poweroff.recorded":      "the same: TestGuestShutdown",
 	"pacemaker.told":         "needs Pacemaker, whose double is in the test's process: the next poll goes on, vmm",
 	"libvirthook.announcing": "of libvirt's hook, which no verb starts: what is left is over by itself, vmm",
 	"libvirthook.announced":  "the same",

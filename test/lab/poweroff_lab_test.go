@@ -49,6 +49,21 @@ func TestGuestShutdown(t *testing.T) {
 		assert.Equal(s, 3, s.runsOn(n, vmID).Boots)
 		assert.NotContains(s, s.probeStatus(n), `STATE="POWEROFF"`)
 	})
+	s.sub("the monitor is killed before it disables the resource", func() {
+		s.installStoppableDriver()
+		restartsAfter(func() { s.killDriverAt(n, "poweroff.recorded", pressPowerButton) })
+		assert.NotContains(s, s.probeStatus(n), `STATE="POWEROFF"`)
+	})
+	s.sub("the poll is killed after it has removed the resource", func() {
+		s.killDriverAt(n, "cluster.remove", func() {
+			pressPowerButton()
+			const poll = `while "$@" && [ -e ` + driverStops + `/stop ]; do sleep 1; done >/dev/null 2>&1 &`
+			s.Output(s.T, n, append([]string{"sh", "-c", poll, "sh"}, statusProbe...)...)
+		})
+		s.await("the status probe reports POWEROFF", func() bool { return strings.Contains(s.probeStatus(n), `STATE="POWEROFF"`) })
+		assert.Equal(s, before, s.configuration(n))
+		s.deploy(n.Name, vmID)
+	})
 	s.sub("ON_GUEST_SHUTDOWN=restart", func() {
 		s.Output(s.T, n, "sed", "-i", "$a ON_GUEST_SHUTDOWN=restart", cluster.AgentConf)
 		restartsAfter(pressPowerButton)
@@ -65,8 +80,21 @@ func TestGuestShutdown(t *testing.T) {
 	})
 }
 
+// killDriverAt calls trigger, and kills the first vmm-rhcs process on the node that reaches the failpoint.
+func (s *site) killDriverAt(n *cluster.Node, point string, trigger func()) {
+	s.Helper()
+	require.NoError(s, n.Put(s.Context(), driverStops+"/stop", strings.NewReader(point+" 0"), 0o600, 0))
+	trigger()
+	pid := reached(s.T, n, driverStops, point)
+	s.Output(s.T, n, "rm", "-f", driverStops+"/stop")
+	s.Output(s.T, n, "kill", "-KILL", pid)
+	s.Output(s.T, n, "rm", driverStops+"/reached")
+}
+
+var statusProbe = []string{"runuser", "-u", "oneadmin", "--", cluster.Driver, cluster.Remotes + "/im/kvm-probes.d/vm/status/one-clvm"}
+
 // probeStatus returns the output of the status probe on a node.
 func (s *site) probeStatus(n *cluster.Node) string {
 	s.Helper()
-	return s.Output(s.T, n, "runuser", "-u", "oneadmin", "--", "/usr/libexec/one-clvm/vmm-rhcs", cluster.Remotes+"/im/kvm-probes.d/vm/status/one-clvm")
+	return s.Output(s.T, n, statusProbe...)
 }

@@ -28,23 +28,34 @@ import (
 // (internal/failpoint).
 const driverStops = "/run/failpoints/driver"
 
-// stoppable puts programs on the nodes that can be stopped: the VMM driver, and the agent of the
-// VM that is to wait in vain.
+// stoppable installs both programs with failpoints on the nodes.
 func (h *hooked) stoppable() {
 	h.Helper()
-	for name, on := range map[string]string{"tm-clvm": cluster.Program, "vmm-rhcs": cluster.Driver + "-stops"} {
-		program := filepath.Join(h.directory, name+"-stops")
-		require.NoError(h, build.Program(h.Context(), program, "./cmd/"+name, "-tags", "failpoint"))
-		for _, n := range h.Nodes {
-			require.NoError(h, n.PutFile(h.Context(), program, on, 0o755))
-		}
-	}
-	script := fmt.Sprintf("#!/bin/sh\nONE_CLVM_FAILPOINTS=%s exec %s-stops \"$@\"\n", driverStops, cluster.Driver)
-	for _, n := range h.Nodes {
-		h.Output(h.T, n, "mkdir", "-p", driverStops)
-		require.NoError(h, n.Put(h.Context(), cluster.Driver, strings.NewReader(script), 0o755, 0))
-		// Nodes are slow to answer here.
+	h.installWithFailpoints("tm-clvm", cluster.Program)
+	h.installStoppableDriver()
+	for _, n := range h.Nodes { // Nodes are slow to answer here.
 		require.NoError(h, n.Put(h.Context(), oneadminHome+"/remotes/etc/tm/clvm/cxmrc", strings.NewReader("CONNECT_TIMEOUT=120\n"), 0o644, cluster.OneadminID))
+	}
+}
+
+// installWithFailpoints builds a program with failpoints, and installs it at path on the nodes.
+func (s *site) installWithFailpoints(name, path string) {
+	s.Helper()
+	program := filepath.Join(s.directory, name+"-stops")
+	require.NoError(s, build.Program(s.Context(), program, "./cmd/"+name, "-tags", "failpoint"))
+	for _, n := range s.Nodes {
+		require.NoError(s, n.PutFile(s.Context(), program, path, 0o755))
+	}
+}
+
+// installStoppableDriver makes every vmm-rhcs process on the nodes obey the failpoints in driverStops.
+func (s *site) installStoppableDriver() {
+	s.Helper()
+	s.installWithFailpoints("vmm-rhcs", cluster.Driver+"-stops")
+	script := fmt.Sprintf("#!/bin/sh\nONE_CLVM_FAILPOINTS=%s exec %s-stops \"$@\"\n", driverStops, cluster.Driver)
+	for _, n := range s.Nodes {
+		s.Output(s.T, n, "mkdir", "-p", driverStops)
+		require.NoError(s, n.Put(s.Context(), cluster.Driver, strings.NewReader(script), 0o755, 0))
 	}
 }
 
