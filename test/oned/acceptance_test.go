@@ -40,9 +40,6 @@ func TestAcceptance(t *testing.T) {
 	s.step("the tar image was unpacked", a.checkTarVM)
 	s.step("the migration key opens no shell", a.checkMigrationKey)
 	s.step("onecfg accepts the installation", a.checkOnecfg)
-	s.step("the playbook adds a node", a.addNode)
-	s.step("the playbook removes the node that runs the VM", a.removeNode)
-	s.step("the playbook adds a LUN", a.addLUN)
 }
 
 // acceptance is the state of TestAcceptance.
@@ -144,37 +141,4 @@ func (a *acceptance) checkOnecfg() {
 	a.root("onecfg patch --all %s", a.file("patch.txt", "/etc/one/oned.conf set MAX_CONN 20\n"))
 	assert.Regexp(a, `(?m)^MAX_CONN\s*= 20$`, a.root("cat /etc/one/oned.conf"))
 	assert.Contains(a, a.root("tm-clvm setup frontend --dry-run"), "nothing to do")
-}
-
-func (a *acceptance) addNode() {
-	require.NoError(a, a.spare.Resume())
-	a.edit(inventory, `\z`, "    "+a.spare.Name+":\n      one_clvm_fencing: {agent: fence_lab}\n")
-	a.runPlaybook("site")
-	a.hostsAnswer()
-	a.web.goesOn(a.Nodes[1])
-	assert.Contains(a, a.Output(a.T, a.spare, "tm-clvm", "gfs2", "check", sanDirectory), "mounted on all 3 that are there")
-}
-
-func (a *acceptance) removeNode() {
-	removed := a.Nodes[1]
-	a.runPlaybook("remove", "-e", "one_clvm_node="+removed.Name)
-	a.edit(inventory, "    "+removed.Name+":\n.*\n", "")
-	host, err := a.lab.Node(a.web.is("RUNNING").Last().Hostname)
-	require.NoError(a, err)
-	a.web.goesOn(host)
-	assert.NotContains(a, a.admin("onehost list"), removed.Name)
-	assert.NotContains(a, a.Output(a.T, host, "cat", oneadminHome+"/.ssh/authorized_keys"), "@"+removed.Name)
-}
-
-// addLUN adds a LUN to the VG, and removes the LUN again while an LV on it is open.
-func (a *acceptance) addLUN() {
-	const lun = "/dev/sdb"
-	one := a.Nodes[0]
-	a.runPlaybook("site", "-e", "one_clvm_disk="+lun, "-e", "one_clvm_disk_serial=LABSAN1")
-	a.Output(a.T, one, "lvcreate", "--yes", "--activate", "ey", "--size", "100m", "--name", "extra", cluster.Group, lun)
-	a.Output(a.T, one, "sh", "-c", "sleep 1000 < /dev/"+cluster.Group+"/extra > /dev/null 2>&1 &")
-	for _, n := range []*cluster.Node{one, a.spare} {
-		assert.Contains(a, a.Output(a.T, n, "tm-clvm", "pvmove", cluster.Group, lun), "is empty")
-	}
-	a.Output(a.T, one, "vgreduce", cluster.Group, lun)
 }

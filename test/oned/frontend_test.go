@@ -137,7 +137,10 @@ func start(t *testing.T) *site {
 	s := newSite(t, labtest.StartBusy(t, profile.Hosts))
 	s.step("the suite on the nodes", s.installNodes)
 	s.step("ssh between all", s.knowEachOther)
-	s.step("the suite on the front-end", func() { s.installFrontEnd("frontend") })
+	s.step("the suite on the front-end", func() {
+		s.installFrontEnd("frontend")
+		s.slowDownProbes()
+	})
 	s.step("oned starts", s.startOned)
 	return s
 }
@@ -223,6 +226,11 @@ func (s *site) slowDownProbes() {
 	s.edit(conf, `(?m)^(\s*STATE_VM\s*=) \d+`, "${1} 120")
 	s.edit(conf, `(?m)^(MONITORING_INTERVAL_HOST\s*=) \d+`, "${1} 600")
 	s.edit(conf, `-w 90\b`, "-w 900") // the timeout for the first run of all probes
+}
+
+// enableDummyMonitoring configures the IM_MAD dummy, which runs no probes on its hosts.
+func (s *site) enableDummyMonitoring() {
+	s.edit(s.etc+"/monitord.conf", `\z`, `IM_MAD = [ NAME = "dummy", EXECUTABLE = "one_im_sh", ARGUMENTS = "-r 3 -t 15 -w 90 dummy", THREADS = 0 ]`+"\n")
 }
 
 var kvmDomainType = regexp.MustCompile(`(?s)(VM_MAD = \[[^\]]*?NAME\s*=\s*"(?:kvm|rhcs)"[^\]]*?TYPE\s*=\s*)"kvm"`)

@@ -79,7 +79,7 @@ func startAlone(t *testing.T) *site {
 		s.installFrontEnd("frontend", "node")
 		s.setUpStandaloneNode()
 		require.NoError(s, build.Program(s.Context(), "/usr/local/sbin/virsh", "./test/virsh"))
-		s.edit(s.etc+"/monitord.conf", `\z`, `IM_MAD = [ NAME = "dummy", EXECUTABLE = "one_im_sh", ARGUMENTS = "-r 3 -t 15 -w 90 dummy", THREADS = 0 ]`+"\n")
+		s.enableDummyMonitoring()
 		s.root("ln -sfn %s/remotes /var/tmp/one", s.variable)
 		s.root("ln -sf /usr/bin/restic %s/remotes/datastore/restic/restic", s.variable)
 	})

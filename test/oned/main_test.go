@@ -37,10 +37,10 @@ func TestMain(m *testing.M) {
 		if err != nil {
 			return err
 		}
-		if chosen("TestLife") {
+		if chosen("TestLife") || chosen("TestAdoptAndRelease") { // Their profiles share an image.
 			_, err = image.Make(context.Background(), profile.Hosts, os.Stderr) // from packages of the network
 		}
-		if err == nil && (chosen("TestAcceptance") || chosen("TestPlaybookWithSanlock")) {
+		if err == nil && (chosen("TestAcceptance") || chosen("TestPlaybookWithSanlock") || chosen("TestPlaybookChangesCluster")) {
 			_, err = image.Make(context.Background(), profile.Debian, os.Stderr)
 		}
 		if chosen("TestLinuxGuest") {

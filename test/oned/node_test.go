@@ -23,10 +23,22 @@ func (s *site) onEach(argv ...string) {
 // distribution's.
 const rubyPaths = "/usr/lib/ruby/vendor_ruby/load_opennebula_paths.rb"
 
-func (s *site) installNodes() {
+func (s *site) useDistributionGems() {
 	for _, n := range s.Nodes {
 		require.NoError(s, n.Put(s.Context(), rubyPaths, strings.NewReader(""), 0o644, 0))
 	}
+}
+
+func (s *site) installNodes() {
+	s.useDistributionGems()
+	s.installNodePackages()
+	s.onEach("tm-clvm", "setup", "node", "--vg", cluster.Group, "--yes")
+	if s.location != "" {
+		s.onEach("sed", "-i", `s|^#\?HOME_BASE=.*|HOME_BASE="`+s.variable+`/datastores"|`, cluster.AgentConf)
+	}
+}
+
+func (s *site) installNodePackages() {
 	debs, err := filepath.Glob(packages + "/one-clvm-[cn]*.deb")
 	require.NoError(s, err)
 	install := []string{"dpkg", "-i"}
@@ -38,8 +50,4 @@ func (s *site) installNodes() {
 		}
 	}
 	s.onEach(install...)
-	s.onEach("tm-clvm", "setup", "node", "--vg", cluster.Group, "--yes")
-	if s.location != "" {
-		s.onEach("sed", "-i", `s|^#\?HOME_BASE=.*|HOME_BASE="`+s.variable+`/datastores"|`, cluster.AgentConf)
-	}
 }

@@ -58,6 +58,15 @@ func (s *site) prepareReader() {
 	s.file("/srv/root/initrd.img", "not used by this kernel\n")
 }
 
+// deployFromQCOW2 imports the reader's image, and starts the VM "web" from that image on a node.
+func (s *site) deployFromQCOW2(web *vm, n *cluster.Node) {
+	s.hasRoom("images")
+	s.ready(s.creates("oneimage create --datastore images --name guest --prefix hd --path /var/tmp/debian-13.qcow2"))
+	web.id = s.creates("onevm create --hold %s", s.file("web.txt", "NAME = web\nCPU = 0.1\nMEMORY = 32\nDISK = [ IMAGE = guest ]\n"))
+	s.admin("onevm deploy web %s %s", n.Name, san)
+	web.begins(n)
+}
+
 // follow runs a command of the page, compares its output with the page, and returns the output. A command that shows
 // the state of an object is repeated until the object has that state.
 func (s *site) follow(c transcript.Command) string {

@@ -3,7 +3,6 @@
 package oned
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"one-clvm/admin/doctor"
-	"one-clvm/internal/run"
 )
 
 // A host that an earlier release registered with --im rhcs --vm rhcs is upgraded and converted while its VM runs.
@@ -99,10 +97,7 @@ func (v *vm) awaitUUID() {
 // runHostsCheck runs doctor and returns the only finding of the check "hosts".
 func (s *site) runHostsCheck() doctor.Finding {
 	s.Helper()
-	result, err := run.Exec{}.Run(s.Context(), s.asOneadmin("tm-clvm", "doctor", "--json")) // Other checks fail on a test host.
-	var found []doctor.Finding
-	require.NoError(s, json.Unmarshal(result.Stdout, &found), "%v", err)
-	found = slices.DeleteFunc(found, func(f doctor.Finding) bool { return f.Check != "hosts" })
+	found := slices.DeleteFunc(s.runDoctor(), func(f doctor.Finding) bool { return f.Check != "hosts" })
 	require.Len(s, found, 1)
 	return found[0]
 }

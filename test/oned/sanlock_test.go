@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"one-clvm/test/lab/cluster"
 	"one-clvm/test/transcript"
 )
 
@@ -57,13 +58,18 @@ func TestPlaybookWithSanlock(t *testing.T) {
 		s.follow(transcript.Command{Host: frontEnd, Line: "tm-clvm doctor", Shown: []string{transcript.Omitted}})
 	})
 	s.step("a VM runs and migrates", func() {
-		s.hasRoom("images")
-		s.ready(s.creates("oneimage create --datastore images --name guest --prefix hd --path /var/tmp/debian-13.qcow2"))
-		web.id = s.creates("onevm create --hold %s", s.file("web.txt", "NAME = web\nCPU = 0.1\nMEMORY = 32\nDISK = [ IMAGE = guest ]\n"))
-		s.admin("onevm deploy web %s %s", two.Name, san)
-		web.begins(two)
+		s.deployFromQCOW2(web, two)
 		s.admin("onevm migrate --live web %s", one.Name)
 		web.goesOn(one)
+	})
+	s.step("systemd recovers the locks of a crashed lvmlockd", func() {
+		s.crashLVMLockd(one)
+		_, err := two.Output(s.Context(), "lvchange", "-aey", web.device(0))
+		require.ErrorContains(s, err, "locked by other host")
+		s.admin("onevm poweroff --hard web")
+		web.is("POWEROFF")
+		s.admin("onevm resume web")
+		web.begins(one)
 	})
 	s.step("the NFS server freezes", func() { s.freezeNFSServer(web) })
 	s.step("the playbook removes a node", func() {
@@ -71,6 +77,16 @@ func TestPlaybookWithSanlock(t *testing.T) {
 		assert.Equal(s, "inactive\n", s.Output(s.T, two, "sh", "-c", "systemctl is-active sanlock || true"))
 		web.goesOn(one)
 	})
+}
+
+// crashLVMLockd kills lvmlockd, and waits until systemd has restarted lvmlockd with the lock of the node's VM.
+func (s *deployment) crashLVMLockd(n *cluster.Node) {
+	s.Output(s.T, n, "systemctl", "kill", "--signal=KILL", "lvmlockd")
+	s.await("lvmlockd has restarted", stateTime, func() bool {
+		state := s.Output(s.T, n, "systemctl", "show", "--property=NRestarts,SubState", "lvmlockd")
+		return strings.Contains(state, "NRestarts=1") && strings.Contains(state, "SubState=running")
+	})
+	assert.Contains(s, s.Output(s.T, n, "timeout", "60", "lvmlockctl", "--info"), "LK LV ex")
 }
 
 // freezeNFSServer checks that the VM keeps running, and that an access to its directory completes afterwards.

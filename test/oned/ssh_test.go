@@ -45,9 +45,10 @@ func (s *site) knowEachOther() {
 		require.NoError(s, n.Put(s.Context(), "/etc/ssh/ssh_known_hosts", strings.NewReader(known), 0o644, 0))
 	}
 	s.startSSH()
-	for _, host := range []string{"node1", "node2"} {
-		for _, other := range []string{"fe", "node1", "node2"} {
-			s.admin("ssh %s ssh %s true", host, other)
+	for _, n := range s.Nodes {
+		s.admin("ssh %s ssh %s true", n.Name, frontEnd)
+		for _, other := range s.Nodes {
+			s.admin("ssh %s ssh %s true", n.Name, other.Name)
 		}
 	}
 }

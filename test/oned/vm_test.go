@@ -4,6 +4,7 @@ package oned
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,6 +27,7 @@ import (
 type vm struct {
 	*site
 	id   int
+	vg   string         // the VG of the disks; "" is the lab's VG
 	last guest.Counters // when it was looked at
 	// virtio: after a live migration, the BIOS reports successful writes to a virtio disk as failed.
 	virtio bool
@@ -123,7 +125,7 @@ func (v *vm) tryRead(n *cluster.Node, disk, at, size int) ([]byte, error) {
 }
 
 func (v *vm) device(disk int) string {
-	return "/dev/" + cluster.Group + "/" + lvm.DiskName(lvm.DefaultPrefix, v.id, disk).String()
+	return "/dev/" + cmp.Or(v.vg, cluster.Group) + "/" + lvm.DiskName(lvm.DefaultPrefix, v.id, disk).String()
 }
 
 // holds: a disk begins with this.

@@ -23,7 +23,7 @@ type Command struct {
 const Omitted = "…"
 
 var (
-	consoleBlock = regexp.MustCompile("(?ms)^(<!-- needs the Internet -->\n)?```console\n(.*?)^```$")
+	consoleBlock = regexp.MustCompile("(?ms)^(<!-- needs the Internet -->\n)?( *)```console\n(.*?)^ *```$")
 	commandLine  = regexp.MustCompile(`^([a-z0-9]+)([#$]) (.+)$`)
 	progressLine = regexp.MustCompile(`(?m)^\S+: .+ of .+ at .+/s\n`)
 	findingLine  = regexp.MustCompile(`(?m)^(?:warn|fail)  `)
@@ -38,8 +38,8 @@ func Read(path string) ([]Command, error) {
 	var all []Command
 	for _, block := range consoleBlock.FindAllStringSubmatch(string(text), -1) {
 		first := len(all)
-		for line := range strings.Lines(block[2]) {
-			line = strings.TrimSuffix(line, "\n")
+		for line := range strings.Lines(block[3]) {
+			line = strings.TrimPrefix(strings.TrimSuffix(line, "\n"), block[2]) // A block in a list is indented.
 			if m := commandLine.FindStringSubmatch(line); m != nil {
 				all = append(all, Command{Host: m[1], Root: m[2] == "#", Line: m[3], NeedsInternet: block[1] != ""})
 				continue

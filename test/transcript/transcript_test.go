@@ -11,7 +11,8 @@ import (
 
 func TestRead(t *testing.T) {
 	page := filepath.Join(t.TempDir(), "page.md")
-	text := "```console\nfe# cat a.txt\nA = 1\nnode1$ true\n```\n\n<!-- needs the Internet -->\n```console\nfe$ wget x\n```\n"
+	text := "```console\nfe# cat a.txt\nA = 1\nnode1$ true\n```\n\n<!-- needs the Internet -->\n```console\nfe$ wget x\n```\n" +
+		"1. A step:\n\n   ```console\n   fe$ lvs\n     LV\n   ```\n"
 	require.NoError(t, os.WriteFile(page, []byte(text), 0o600))
 	commands, err := Read(page)
 	require.NoError(t, err)
@@ -19,6 +20,7 @@ func TestRead(t *testing.T) {
 		{Host: "fe", Root: true, Line: "cat a.txt", Shown: []string{"A = 1"}},
 		{Host: "node1", Line: "true"},
 		{Host: "fe", Line: "wget x", NeedsInternet: true},
+		{Host: "fe", Line: "lvs", Shown: []string{"  LV"}},
 	}, commands)
 	name, content, ok := commands[0].File()
 	assert.Equal(t, []any{"a.txt", "A = 1\n", true}, []any{name, content, ok})
