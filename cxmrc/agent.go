@@ -49,6 +49,8 @@ var Agent = Registry{
 		Doc: "User that owns the links and files in a VM's home."},
 	{Name: "SINGLE_WRITER", Kind: KindBool, Default: "False",
 		Doc: "True: a front-end may say (SINGLE_WRITER in its cxmrc) that it is the only one that changes a volume group on the SAN that has no lock manager. With a second writer volumes are lost."},
+	{Name: "DOCTOR_TIMEOUT", Kind: KindInt, Default: "20", Min: 5, Max: 600,
+		Doc: "Seconds that this node waits for LVM, the cluster manager and other programs when doctor inspects the node."},
 	{Name: "STACK", Kind: KindEnum, Default: "auto", Choices: []string{"auto", "pacemaker", "rgmanager", "cxm", "standalone"},
 		Doc: "What runs VMs on this node, for vmm-rhcs. auto: pacemaker where /etc/corosync/corosync.conf and crm_mon are, rgmanager where /etc/cluster/cluster.conf and clustat are, cxm where /etc/xen/cxm.conf and cxm are, also while they are down; standalone where nothing of a cluster is."},
 	{Name: "HYPERVISOR", Kind: KindEnum, Default: "auto", Choices: []string{"auto", "libvirt", "xl", "xm"},

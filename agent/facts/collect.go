@@ -35,12 +35,12 @@ type Collector struct {
 	FrontEnd  string // "": do not try to reach it
 	Now       func() time.Time
 
+	// Timeout limits each part of the facts, so that a node whose cluster hangs still reports the other parts.
+	Timeout time.Duration
+
 	MigrationURI string   // of the libvirt of another node; %s stands for the node's name
 	Peers        []string // the migration targets of a node that is in no cluster
 }
-
-// partTime bounds each part: a node whose cluster hangs has others to tell of.
-const partTime = 20 * time.Second
 
 // tools are the programs that the suite may need on a node.
 var tools = []string{
@@ -115,15 +115,18 @@ func (c Collector) Collect(ctx context.Context) *Facts {
 // part runs one part within its time. One that does not come back, because it waits in
 // the kernel, is left behind.
 func (w *collecting) part(ctx context.Context, name string, do func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(ctx, partTime)
+	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
 	defer cancel()
 	done := make(chan error, 1)
 	go func() { done <- do(ctx) }()
 	var err error
 	select {
 	case err = <-done:
-	case <-time.After(partTime + time.Second):
-		err = errors.New("no answer within " + partTime.String())
+	case <-time.After(w.Timeout + time.Second):
+		err = ctx.Err()
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("no answer within %s (if the node is only slow, increase DOCTOR_TIMEOUT in %s): %w", w.Timeout, cxmrc.AgentPath, err)
 	}
 	if err != nil {
 		w.set(func(f *Facts) { f.Unknown[name] = err.Error() })
@@ -357,7 +360,9 @@ func (w *collecting) hook(ctx context.Context) error {
 		return nil // missing, or as a package has put it there: nobody is told
 	}
 	r := &Reach{Host: cxmrc.HookPath}
-	if _, err := w.Runner.Run(ctx, run.Cmd{Path: hookProgram, Args: []string{"ping"}}); err != nil {
+	if _, err := w.Runner.Run(ctx, run.Cmd{Path: hookProgram, Args: []string{"ping"}}); errors.Is(err, context.DeadlineExceeded) {
+		return err // A timeout does not show that a front-end refuses the key.
+	} else if err != nil {
 		r.Error = err.Error()
 	}
 	if r.Error != "" && err == nil {

@@ -82,9 +82,25 @@ func (p programs) Run(_ context.Context, c run.Cmd) (run.Result, error) {
 func collect(t *testing.T, root string, p run.Runner, installed ...string) *Facts {
 	t.Helper()
 	return Collector{
-		Runner: p, Root: root, Version: "v1", Groups: []string{"vg-one"}, HomeBases: []string{"/ds", "/none"}, Owner: "oneadmin", FrontEnd: "fe",
+		Runner: p, Root: root, Version: "v1", Groups: []string{"vg-one"}, HomeBases: []string{"/ds", "/none"}, Owner: "oneadmin", FrontEnd: "fe", Timeout: time.Minute,
 		FileVGDir: "/var/vg", Now: func() time.Time { return time.Unix(1, 0) }, Installed: func(name string) bool { return slices.Contains(installed, name) },
 	}.Collect(t.Context())
+}
+
+// hangingPrograms runs every program until the context ends.
+type hangingPrograms struct{}
+
+func (hangingPrograms) Run(ctx context.Context, c run.Cmd) (run.Result, error) {
+	<-ctx.Done()
+	return run.Result{}, &run.Error{Argv: []string{c.Path}, Err: ctx.Err()}
+}
+
+func TestTimeoutOfHookIsNotARefusedKey(t *testing.T) {
+	f := Collector{
+		Runner: hangingPrograms{}, Root: node(t, nodeFiles, nil), Now: time.Now, Installed: func(string) bool { return false }, Timeout: time.Millisecond,
+	}.Collect(t.Context())
+	assert.Nil(t, f.Hook)
+	assert.Contains(t, f.Unknown["hook"], "no answer within 1ms (if the node is only slow, increase DOCTOR_TIMEOUT")
 }
 
 func TestCollect(t *testing.T) {

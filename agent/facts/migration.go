@@ -7,20 +7,15 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"one-clvm/internal/run"
 )
 
-const (
-	// migrationTimeout limits one connection to the libvirt of another node. It is shorter than partTime.
-	migrationTimeout = 15 * time.Second
-	// maxMigrationProbes limits the concurrent connections of one node. All nodes probe at the same time, and sshd
-	// drops new connections while ten others have not yet authenticated (MaxStartups).
-	maxMigrationProbes = 4
-)
+// maxMigrationProbes limits the concurrent connections of one node. All nodes probe at the same time, and sshd
+// drops new connections while ten others have not yet authenticated (MaxStartups).
+const maxMigrationProbes = 4
 
 // probeMigration connects to the libvirt of each migration target as a live migration does, and records the results.
 func (w *collecting) probeMigration(ctx context.Context) error {
@@ -64,7 +59,8 @@ func (w *collecting) listMigrationTargets(ctx context.Context) ([]string, error)
 // probeLibvirt records whether the libvirt of target answers. It returns an error if the time for all probes ran out,
 // because that does not show a fault of target.
 func (w *collecting) probeLibvirt(ctx context.Context, target string) error {
-	probe, cancel := context.WithTimeout(ctx, migrationTimeout)
+	timeout := w.Timeout * 3 / 4 // A silent target must be reported before the time for all probes ends.
+	probe, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	uri := strings.ReplaceAll(w.MigrationURI, "%s", target)
 	_, err := w.Runner.Run(probe, run.Cmd{Path: "virsh", Args: []string{"-c", uri, "version"}, Reads: true})
@@ -74,7 +70,7 @@ func (w *collecting) probeLibvirt(ctx context.Context, target string) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("no time was left to test the connection to %s", target)
 	case errors.Is(err, context.DeadlineExceeded):
-		result.Error = fmt.Sprintf("virsh -c %s version: no answer within %s", uri, migrationTimeout)
+		result.Error = fmt.Sprintf("virsh -c %s version: no answer within %s", uri, timeout)
 	default:
 		result.Error = err.Error()
 	}

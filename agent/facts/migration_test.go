@@ -44,7 +44,7 @@ func TestProbeMigration(t *testing.T) {
 	probe := func(installed ...string) []Reach {
 		return Collector{
 			Runner: runner, Root: node(t, nodeFiles, nil), Now: time.Now, Installed: func(name string) bool { return slices.Contains(installed, name) },
-			MigrationURI: "qemu+tls://%s/system", Peers: []string{"node2", "closed", "silent"},
+			MigrationURI: "qemu+tls://%s/system", Peers: []string{"node2", "closed", "silent"}, Timeout: 20 * time.Second,
 		}.Collect(t.Context()).Migration
 	}
 	assert.Empty(t, probe("corosync-cmapctl"), "without libvirt")

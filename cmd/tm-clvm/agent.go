@@ -51,7 +51,7 @@ func runAgent(ctx context.Context, io command.Stdio) error {
 		return facts.Collector{
 			Runner: run.Exec{}, Root: "/", Installed: run.Installed, Version: version.String(), Now: time.Now,
 			Groups: cfg.List("ALLOWED_VGS"), HomeBases: cfg.List("HOME_BASE"), Owner: cfg.String("OWNER"), FileVGDir: cfg.String("FILE_VG_DIR"), FrontEnd: frontEnd,
-			MigrationURI: cfg.MigrationURI(), Peers: peers,
+			MigrationURI: cfg.MigrationURI(), Peers: peers, Timeout: time.Duration(cfg.Int("DOCTOR_TIMEOUT")) * time.Second,
 		}.Collect(ctx)
 	}
 	return server.Serve(ctx, io.In, io.Out)
