@@ -18,3 +18,8 @@
     mode: "0644"
     regexp: ^#?NODES=
     line: NODES="{{ frontend_nodes | join(' ') }}"
+
+# If one oned is already down, the restart of another oned could leave the zone without a quorum.
+- name: Check that every front-end is in the zone
+  ansible.builtin.import_tasks: leader.yml
+  when: groups.frontend | length > 1
