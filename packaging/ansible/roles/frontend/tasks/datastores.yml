@@ -21,6 +21,20 @@
   environment: "{{ frontend_oneadmin }}"
   run_once: true
 
+# A Raft follower shows a new datastore only after the leader has replicated it.
+- name: Read the ID of the system datastore
+  ansible.builtin.command:
+    argv: [onedatastore, show, "{{ one_clvm_system_datastore }}"]
+  register: frontend_datastore
+  until: frontend_datastore.rc == 0 or ansible_check_mode
+  retries: 10
+  delay: 1
+  check_mode: false
+  changed_when: false
+  failed_when: frontend_datastore.rc != 0 and not ansible_check_mode
+  environment: "{{ frontend_oneadmin }}"
+  run_once: true
+
 - name: Set the attributes that the datastores need
   ansible.builtin.include_role:
     name: one_clvm.san.suite
@@ -28,13 +42,3 @@
   vars:
     suite_setup: [frontend]
   when: inventory_hostname == ansible_play_hosts | first
-
-- name: Read the ID of the system datastore
-  ansible.builtin.command:
-    argv: [onedatastore, show, "{{ one_clvm_system_datastore }}"]
-  register: frontend_datastore
-  check_mode: false
-  changed_when: false
-  failed_when: frontend_datastore.rc != 0 and not ansible_check_mode
-  environment: "{{ frontend_oneadmin }}"
-  run_once: true
