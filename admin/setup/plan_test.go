@@ -62,6 +62,14 @@ func TestPlanIsThePlaybook(t *testing.T) {
 	assert.Greater(t, found, 10)
 }
 
+// Ubuntu's cloud kernels have the modules dlm and gfs2 in a separate package.
+func TestPlanInstallsKernelModulesOnlyForDLMOnUbuntu(t *testing.T) {
+	const modules = "linux-modules-extra-$(uname -r)"
+	assert.Contains(t, planned(t, site("dlm", ubuntu)), modules)
+	assert.NotContains(t, planned(t, site("sanlock", ubuntu)), modules)
+	assert.NotContains(t, planned(t, site("dlm", debian)), modules)
+}
+
 // The names of packages are those that the playbook installs.
 func TestPackagesAreThoseOfThePlaybook(t *testing.T) {
 	text, err := os.ReadFile("../../packaging/ansible/roles/node/vars/main.yml")
