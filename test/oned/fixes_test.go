@@ -92,11 +92,16 @@ func (s *site) fixCompatibleDatastores() {
 	s.requireFixWorks(s.runDoctor, "lists no system datastore")
 }
 
+// fixUnpackedArchive starts from the directory that earlier releases of OpenNebula made of an archive. OpenNebula 7.4
+// fails such an import, so the test unpacks the archive in the place of another image.
 func (s *site) fixUnpackedArchive() {
 	const finding = "is a directory"
 	s.updateDatastore(files, `NO_DECOMPRESS = "NO"`)
 	s.root("tar -czf /var/tmp/root.tar.gz -C /etc hosts hostname")
-	s.image("archive", "/var/tmp/root.tar.gz")
+	image, err := s.oned.Image(s.Context(), s.image("archive", s.file("/var/tmp/placeholder", "raw data")))
+	require.NoError(s, err)
+	s.admin("rm %s", image.Source)
+	s.admin("tar -xf /var/tmp/root.tar.gz --one-top-level=%s", image.Source)
 	s.pasteFix(s.runDoctor(), finding)
 	s.admin("oneimage delete archive")
 	s.image("archive-again", "/var/tmp/root.tar.gz")

@@ -125,7 +125,7 @@ func (s *site) knowsItself() {
 	s.root("ssh-keygen -A")
 	key, err := os.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
 	require.NoError(s, err)
-	s.file("/etc/ssh/ssh_known_hosts", frontEnd+" "+string(key))
+	s.file("/etc/ssh/ssh_known_hosts", frontEnd+","+frontEnd+".example.com "+string(key))
 	s.startSSH()
 	s.admin("ssh fe true")
 }
