@@ -21,7 +21,7 @@ import (
 // An administrator with an ordinary OpenNebula installation follows docs/example.md. Every command of the page runs
 // on the machine that the page names, and must print what the page shows.
 func TestAcceptance(t *testing.T) {
-	s := startOneDeploy(t)
+	s := startOneDeploy(t, 2)
 	a := &acceptance{deployment: s, stock: &vm{site: s.site}, web: &vm{site: s.site, id: 1, virtio: true}}
 	s.step("a VM runs under the stock drivers", a.startStockVM)
 	s.step("the administrator's files", a.prepareReader)
@@ -59,6 +59,8 @@ func (a *acceptance) startStockVM() {
 	a.stock.id = a.creates("onevm create --hold %s", a.file("stock.txt", "NAME = \"stock\"\nCPU = 0.1\nMEMORY = 32\nDISK = [ IMAGE = \"stock\" ]\n"))
 	a.admin("onevm deploy stock node2")
 	a.stock.is("RUNNING")
+	// Under two levels of emulation, even an idle guest would use a quarter of the node's CPU.
+	a.Output(a.T, a.Nodes[1], "systemctl", "set-property", "--runtime", "machine-qemu*.scope", "CPUQuota=4%")
 }
 
 // checkEffects checks what a command has done beyond its output, and does what the page asks of the reader afterwards.
@@ -101,9 +103,7 @@ func (a *acceptance) checkWebVM(one, two *cluster.Node) {
 
 // bootNode starts a node that is off, and waits until the node is in the cluster and monitored by oned.
 func (a *acceptance) bootNode(n *cluster.Node) {
-	require.NoError(a, a.spare.Resume()) // Boot asks every machine for its SSH port.
 	require.NoError(a, a.lab.Boot(a.Context(), n))
-	require.NoError(a, a.spare.Pause())
 	a.routeSSHToNodes()
 	a.await(n.Name+" mounts the system datastore", stateTime, func() bool {
 		time.Sleep(3 * time.Second) // Polling would slow the emulated node.

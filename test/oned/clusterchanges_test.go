@@ -16,7 +16,7 @@ import (
 
 // The playbook changes the cluster of docs/example.md while a VM runs.
 func TestPlaybookChangesCluster(t *testing.T) {
-	s := startOneDeploy(t)
+	s := startOneDeploy(t, 3)
 	a := &changingCluster{deployment: s, web: &vm{site: s.site}}
 	s.step("the playbook creates the cluster", a.install)
 	s.step("a VM runs", func() { s.deployFromQCOW2(a.web, s.Nodes[1]) })

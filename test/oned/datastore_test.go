@@ -45,7 +45,7 @@ func (s *site) clusterHosts() {
 func (s *site) hostsAnswer() {
 	s.Helper()
 	const monitored = 2
-	s.await("the hosts are monitored", 5*time.Minute, func() bool {
+	s.await("the hosts are monitored", stateTime, func() bool {
 		list, err := s.oned.Hosts(s.Context())
 		require.NoError(s, err)
 		ready := 0

@@ -222,7 +222,7 @@ func (s *site) slowDownProbes() {
 		return
 	}
 	conf := s.etc + "/monitord.conf"
-	s.edit(conf, `(?m)^(\s*(?:SYSTEM_HOST|MONITOR_HOST|MONITOR_VM|EXEC_VM)\s*=) \d+`, "${1} 3600")
+	s.edit(conf, `(?m)^(\s*(?:SYSTEM_HOST|MONITOR_HOST|MONITOR_VM|EXEC_VM)\s*=) \d+`, "${1} 86400")
 	s.edit(conf, `(?m)^(\s*STATE_VM\s*=) \d+`, "${1} 120")
 	s.edit(conf, `(?m)^(MONITORING_INTERVAL_HOST\s*=) \d+`, "${1} 600")
 	s.edit(conf, `-w 90\b`, "-w 900") // the timeout for the first run of all probes

@@ -20,18 +20,21 @@ import (
 type deployment struct {
 	*site
 	lab   labtest.Cluster // all machines
-	spare *cluster.Node   // a third machine, which is prepared like a host and then paused
+	spare *cluster.Node   // an optional third machine, which is prepared like a host and then paused
 }
 
 // startOneDeploy returns an installation in the state in which one-deploy leaves it: OpenNebula in the directories of
 // its packages, and bare nodes that are registered as kvm hosts. No machine has one-clvm. Root has no SSH login
-// anywhere. The only private keys are oneadmin's and Ansible's, both on the front-end.
-func startOneDeploy(t *testing.T) *deployment {
+// anywhere. The only private keys are oneadmin's and Ansible's, both on the front-end. The lab has two machines, or
+// three with the spare machine.
+func startOneDeploy(t *testing.T, machines int) *deployment {
 	t.Helper()
-	lab := labtest.StartBusy(t, profile.Debian)
+	bare := profile.Debian
+	bare.Nodes = machines
+	lab := labtest.StartBusy(t, bare)
 	hosts := *lab.Cluster
 	hosts.Nodes = lab.Nodes[:2]
-	s := &deployment{site: newSite(t, labtest.Cluster{Cluster: &hosts}), lab: lab, spare: lab.Nodes[2]}
+	s := &deployment{site: newSite(t, labtest.Cluster{Cluster: &hosts}), lab: lab}
 	s.step("OpenNebula on the front-end", func() {
 		s.usePackagedLayout()
 		s.tuneOned()
@@ -45,7 +48,10 @@ func startOneDeploy(t *testing.T) *deployment {
 		for _, n := range lab.Nodes {
 			s.prepareKVMNode(n)
 		}
-		require.NoError(s, s.spare.Pause()) // An idle node would take CPU time from the hosts.
+		if machines > len(hosts.Nodes) {
+			s.spare = lab.Nodes[2]
+			require.NoError(s, s.spare.Pause()) // An idle node would take CPU time from the hosts.
+		}
 		s.hostsAre("kvm", "kvm")
 		s.creates("onevnet create %s", s.file("service.txt", serviceNetwork))
 		s.hostsAnswer()

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"one-clvm/cxmrc"
 	"one-clvm/internal/run"
 	"one-clvm/test/guest"
 	"one-clvm/test/lab/cluster"
@@ -77,6 +78,7 @@ func (s *site) follow(c transcript.Command) string {
 		return content
 	}
 	if strings.HasPrefix(c.Line, "tm-clvm doctor") {
+		s.extendDoctorTimeout()
 		s.synchronizeClocks()
 	}
 	repeats := strings.HasPrefix(c.Line, "onevm show ") || strings.HasPrefix(c.Line, "oneimage show ")
@@ -85,10 +87,6 @@ func (s *site) follow(c transcript.Command) string {
 		var failed *run.Error
 		if c.ShowsFindings() && errors.As(err, &failed) && failed.Status == 1 {
 			err = nil
-		}
-		if err != nil && c.Line == "tm-clvm doctor" && strings.Contains(output, "no answer within") && time.Now().Before(deadline) {
-			s.Logf("an emulated node was too slow, so doctor runs again:\n%s", output)
-			continue
 		}
 		require.NoError(s, err, output)
 		err = c.Compare(output)
@@ -104,6 +102,13 @@ func workingDirectory(c transcript.Command) string {
 		return packages
 	}
 	return oneadminHome
+}
+
+// extendDoctorTimeout gives emulated CPUs the time to run all programs that doctor starts at once.
+func (s *site) extendDoctorTimeout() {
+	for _, n := range s.Nodes {
+		s.Output(s.T, n, "sed", "-i", "s/^#DOCTOR_TIMEOUT=.*/DOCTOR_TIMEOUT=100/", cxmrc.AgentPath)
+	}
 }
 
 // synchronizeClocks does the work of chrony. The nodes have no time server, and their clocks lag on a busy machine.
@@ -129,7 +134,7 @@ func (s *site) typeCommand(c transcript.Command) (string, error) {
 	if name, ok := strings.CutPrefix(c.Line, "tm-clvm doctor drill network "); ok {
 		n, err := s.Node(name)
 		require.NoError(s, err)
-		return s.runDrill(cmd, n)
+		return s.runDrill(s.asOneadmin("sh", "-c", script+" --wait "+stateTime.String()), n)
 	}
 	r, err := run.Exec{}.Run(s.Context(), cmd)
 	return string(r.Stdout), err

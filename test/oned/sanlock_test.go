@@ -39,7 +39,7 @@ systemctl start nfs-server`
 
 // The playbook installs without a cluster: sanlock holds the locks, and the VM directories are on NFS.
 func TestPlaybookWithSanlock(t *testing.T) {
-	s := startOneDeploy(t)
+	s := startOneDeploy(t, 3)
 	one, two := s.Nodes[0], s.Nodes[1]
 	web := &vm{site: s.site}
 	s.step("an NFS server, and nodes without a cluster stack", func() {
