@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"one-clvm/admin/doctor"
+	"one-clvm/internal/clock"
 	"one-clvm/internal/command"
 	"one-clvm/internal/run"
 	"one-clvm/internal/terminal"
@@ -131,9 +132,6 @@ func printDiagnosis(found []doctor.Finding, io command.Stdio) {
 	}
 }
 
-// drillPause is the time between two looks at what came of a fault.
-const drillPause = 2 * time.Second
-
 // runDrill says what to do, and looks what comes of it until all is as it must be, or the
 // time is over. It makes no fault by itself.
 func runDrill(ctx context.Context, name string, s doctor.Subject, hosts []string, wait time.Duration, io command.Stdio) error {
@@ -163,28 +161,24 @@ func runDrill(ctx context.Context, name string, s doctor.Subject, hosts []string
 	for _, n := range before.Nodes {
 		nodes = append(nodes, n.Name)
 	}
-	for {
+	found, err := doctor.PollUntilClean(ctx, clock.Real{}, wait, func() ([]doctor.Finding, error) {
 		after, err := look(ctx, nodes, io)
 		if err != nil {
-			return fmt.Errorf("%w: %w", command.ErrCouldNotLook, err)
+			return nil, fmt.Errorf("%w: %w", command.ErrCouldNotLook, err)
 		}
-		found := d.Judge(s, before, after)
-		if len(found) == 0 {
-			trial := doctor.Trial{Drill: name, Node: s.Node, At: time.Now().UTC().Truncate(time.Second)}
-			if err := trial.Remember(before.FrontEnd.Config.String("STATE_DIR")); err != nil {
-				return err
-			}
-			fmt.Fprintf(io.Out, "ok    drill %s: as it must be, after %s\n\n  %s\n", name, time.Since(started).Round(time.Second), d.Undo(s))
-			return nil
-		}
-		if time.Since(started) >= wait {
-			printDiagnosis(found, io)
-			return fmt.Errorf("%w after %s; %s", command.ErrFindings, wait, d.Undo(s))
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(drillPause):
-		}
+		return d.Judge(s, before, after), nil
+	})
+	if err != nil {
+		return err
 	}
+	if len(found) > 0 {
+		printDiagnosis(found, io)
+		return fmt.Errorf("%w after %s; %s", command.ErrFindings, wait, d.Undo(s))
+	}
+	trial := doctor.Trial{Drill: name, Node: s.Node, At: time.Now().UTC().Truncate(time.Second)}
+	if err := trial.Remember(before.FrontEnd.Config.String("STATE_DIR")); err != nil {
+		return err
+	}
+	fmt.Fprintf(io.Out, "ok    drill %s: as it must be, after %s\n\n  %s\n", name, time.Since(started).Round(time.Second), d.Undo(s))
+	return nil
 }
