@@ -31,7 +31,8 @@ type record struct {
 	LCM   opennebula.LCMState
 	Host  string // of the last history record
 	// Since is when oned put it there; zero where its document does not tell.
-	Since time.Time
+	Since      time.Time
+	HasNetwork bool // see opennebula.VM
 }
 
 // situation is all that a decision depends on.
@@ -143,10 +144,8 @@ func (s situation) otherHost() decision {
 	case fate == Fenced && (running || unknown) && !s.Version.AtLeast(4, 10, 0):
 		return decided(Person, "it runs on %s, and %s, where oned has it, is off: a migration would fail there, as this OpenNebula needs it at its end, too; "+
 			"once that node is back, type on a node: one-migrate-hook report %d", t.On, r.Host, t.VM)
-	case running && fate == Fenced && !s.Version.AtLeast(4, 14, 0):
-		return decided(Retry, "%s is off, where this OpenNebula would have a live migration fail; %s", r.Host, s.untilUnknown())
-	case running && fate == Fenced && !s.LocalMigrate:
-		return decided(Retry, "%s is off, and oned would call its driver there; %s (or set -l migrate=migrate_local for the driver in oned.conf)", r.Host, s.untilUnknown())
+	case running && fate == Fenced && s.liveMigrationObstacle() != "":
+		return decided(Retry, "%s", s.liveMigrationObstacle())
 	case running:
 		return s.call(opennebula.MigrateCall(s.Version, t.VM, s.Target, true))("it runs on %s and no more on %s (%s): live migration that finds its work done", t.On, r.Host, fate)
 	case unknown && s.Version.AtLeast(4, 10, 0):
@@ -160,6 +159,21 @@ func (s situation) otherHost() decision {
 	}
 	return decided(Person, "it runs on %s, and oned has it as %s on %s, from where this OpenNebula does not migrate it: have the cluster move it back there; "+
 		"if oned does not show it RUNNING soon, type: %s", t.On, r.State, r.Host, s.resume())
+}
+
+// liveMigrationObstacle returns why oned cannot migrate the VM live from a host that is off, or "" if oned can.
+func (s situation) liveMigrationObstacle() string {
+	switch host := s.Record.Host; {
+	case !s.Version.AtLeast(4, 14, 0):
+		return fmt.Sprintf("%s is off, where this OpenNebula would have a live migration fail; %s", host, s.untilUnknown())
+	case s.Record.HasNetwork:
+		// one_vmm_exec runs the network driver's clean action on the source. Without an SSH connection, its thread ends
+		// with EPIPE in ssh_stream.rb and never answers oned. The VM would stay in MIGRATE.
+		return fmt.Sprintf("%s is off, and a live migration would hang in the network driver of that host; %s", host, s.untilUnknown())
+	case !s.LocalMigrate:
+		return fmt.Sprintf("%s is off, and oned would call its driver there; %s (or set -l migrate=migrate_local for the driver in oned.conf)", host, s.untilUnknown())
+	}
+	return ""
 }
 
 // resume is the command by which oned's driver finds a VM on its host.

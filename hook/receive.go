@@ -220,7 +220,7 @@ func (r *Receiver) compare(t Truth, vm *opennebula.VM, hosts []opennebula.Host) 
 	if vm == nil {
 		return s
 	}
-	s.Truth, s.Record = t.TakenOffline(hosts), record{Known: true, State: vm.State, LCM: vm.LCMState}
+	s.Truth, s.Record = t.TakenOffline(hosts), record{Known: true, State: vm.State, LCM: vm.LCMState, HasNetwork: vm.HasNetwork}
 	if last := vm.Last(); last != nil {
 		s.Record.Host, s.Record.Since = last.Hostname, last.Since
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,6 +58,20 @@ var scenarios = map[string]func(t *testing.T){
 		w.die("node1", Fenced, "node2")
 		w.pass(time.Minute)
 		require.Empty(t, w.oned.Changes(), "it has to find out first")
+		w.oned.Lose(0, 3, 16)
+		w.oned.Lose(1, 3, 16)
+		w.pass(10 * time.Minute)
+		w.mustAgree()
+	},
+	"node killed, its VMs have networks": func(t *testing.T) {
+		w := newWorld(t, 2)
+		for vm, device := range []string{"<NIC><NIC_ID>0</NIC_ID><VN_MAD>bridge</VN_MAD></NIC>", "<PCI><VN_MAD>bridge</VN_MAD></PCI>"} {
+			plain := fakeoned.VM{ID: vm, Name: "x", Host: "node1", LCMState: 3}.Document()
+			w.oned.Put(fakeoned.VMs, vm, strings.Replace(plain, "<TEMPLATE>", "<TEMPLATE>"+device, 1))
+		}
+		w.die("node1", Fenced, "node2")
+		w.pass(time.Minute)
+		require.Empty(t, w.oned.Changes(), "a live migration would stay in MIGRATE")
 		w.oned.Lose(0, 3, 16)
 		w.oned.Lose(1, 3, 16)
 		w.pass(10 * time.Minute)

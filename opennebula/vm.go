@@ -25,6 +25,8 @@ type VM struct {
 	Disks   []Disk
 	NICs    []NIC
 	History []History
+	// HasNetwork reports whether OpenNebula runs a network driver for the VM, for a NIC or for a PCI device.
+	HasNetwork bool
 	// Snapshots of disks, by DISK_ID; since 4.14.
 	Snapshots map[int][]Snapshot
 	// Backup is how it is backed up (BACKUPS/BACKUP_CONFIG): MODE, FS_FREEZE, …; since 6.6.
@@ -88,6 +90,7 @@ func readVM(root *etree.Element) (*VM, error) {
 	vm.Registered = f.time("STIME")
 	vm.Features = attributes(root.FindElement("TEMPLATE/FEATURES"))
 	vm.NICs = readNICs(root)
+	vm.HasNetwork = len(vm.NICs) > 0 || root.FindElement("TEMPLATE/PCI/VN_MAD") != nil
 	vm.Access = readAccess(f)
 	for _, read := range []func(*etree.Element) error{vm.readDisks, vm.readHistory, vm.readSnapshots, vm.readBackups} {
 		if f.err == nil {

@@ -44,7 +44,7 @@ remote_tmp = /var/tmp/ansible-$USER
 `
 
 // slowNodeSettings are the timeouts that emulated CPUs need.
-const slowNodeSettings = "CONNECT_TIMEOUT=120\nSTART_TIMEOUT=240\nSHUTDOWN_TIMEOUT=120\nSETTLE_TIMEOUT=120\n"
+const slowNodeSettings = "CONNECT_TIMEOUT=120\nSTART_TIMEOUT=600\nSHUTDOWN_TIMEOUT=120\nSETTLE_TIMEOUT=120\n"
 
 // prepareReader creates the files that the reader would download or build. Their guest is a boot sector, because the
 // nodes are already emulated.
@@ -131,10 +131,10 @@ func (s *site) typeCommand(c transcript.Command) (string, error) {
 	if c.Root {
 		cmd = run.Cmd{Path: "sh", Args: []string{"-c", script}, Dir: workingDirectory(c), Env: s.rootEnvironmentForAnsible()}
 	}
-	if name, ok := strings.CutPrefix(c.Line, "tm-clvm doctor drill network "); ok {
-		n, err := s.Node(name)
+	if arguments, ok := strings.CutPrefix(c.Line, "tm-clvm doctor drill network "); ok {
+		n, err := s.Node(strings.Fields(arguments)[0])
 		require.NoError(s, err)
-		return s.runDrill(s.asOneadmin("sh", "-c", script+" --wait "+stateTime.String()), n)
+		return s.runDrill(cmd, n)
 	}
 	r, err := run.Exec{}.Run(s.Context(), cmd)
 	return string(r.Stdout), err
@@ -166,7 +166,7 @@ func (s *site) runPlaybook(name string, options ...string) string {
 
 // runDrill runs the network drill. When the drill asks, runDrill disconnects the node and presses Enter.
 func (s *site) runDrill(cmd run.Cmd, n *cluster.Node) (string, error) {
-	ctx, cancel := context.WithTimeout(s.Context(), 2*stateTime)
+	ctx, cancel := context.WithTimeout(s.Context(), 3*stateTime)
 	defer cancel()
 	keyboard, keys, err := os.Pipe()
 	require.NoError(s, err)
