@@ -172,6 +172,8 @@ func judgeLoss(j *judge, s Subject, before *View) {
 	for _, id := range before.vmsOn(s.Node) {
 		if vm := j.vm(id); vm == nil || vm.Last() == nil || vm.Last().Hostname == s.Node {
 			j.fail("", fix("", "onevm show %d", id), "VM %d was on %s, and OpenNebula does not know it on another node", id, s.Node)
+		} else if vm.State != opennebula.StateActive || vm.LCMState != opennebula.LCMRunning {
+			j.fail("", fix("", "onevm show %d", id), "VM %d is on %s, but OpenNebula does not show the VM as RUNNING", id, vm.Last().Hostname)
 		}
 	}
 }

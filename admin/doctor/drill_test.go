@@ -69,6 +69,9 @@ func TestLossDrills(t *testing.T) {
 		two.DLM.Waiting, two.DLM.Lockspaces[0].Changing = nil, false
 		after.Oned.VMs = []opennebula.VM{vm(42, opennebula.StateActive, "node2")}
 		assert.Empty(t, d.Judge(s, before, after))
+		after.Oned.VMs[0].LCMState = opennebula.LCMMigrate
+		assert.Len(t, d.Judge(s, before, after), 1, "the VM is stuck in MIGRATE")
+		after.Oned.VMs[0].LCMState = opennebula.LCMRunning
 		after.Nodes[1].Facts = nil
 		assert.Len(t, d.Judge(s, before, after), 1, "nobody is left")
 	}
