@@ -226,6 +226,8 @@ func (s *site) slowDownProbes() {
 	s.edit(conf, `(?m)^(\s*STATE_VM\s*=) \d+`, "${1} 120")
 	s.edit(conf, `(?m)^(MONITORING_INTERVAL_HOST\s*=) \d+`, "${1} 600")
 	s.edit(conf, `-w 90\b`, "-w 900") // the timeout for the first run of all probes
+	// The probe for the recovery snapshots of the TM "ssh" has a fixed period of a minute. No test uses these snapshots.
+	s.root("rm -f %s/remotes/im/kvm-probes.d/vm/snapshot/recovery.rb", s.variable)
 }
 
 // enableDummyMonitoring configures the IM_MAD dummy, which runs no probes on its hosts.
