@@ -160,7 +160,9 @@ func (l *look) truth(vm int, v cluster.Surveyed) Truth {
 		t.On, t.Doubt = l.compare(v.Name, place)
 	}
 	for _, n := range l.survey.Nodes {
-		if n.Left && t.On != "" { // what runs elsewhere does not run there any more
+		// A VM that runs on another node has left such a node. A node that is still shutting down may already refuse
+		// SSH, so oned must not depend on that node either.
+		if (n.Left || n.Leaving) && t.On != "" && t.On != n.Name {
 			t.Nodes[n.Name] = Fenced
 		}
 	}

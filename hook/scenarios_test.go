@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -65,15 +64,23 @@ var scenarios = map[string]func(t *testing.T){
 	},
 	"node killed, its VMs have networks": func(t *testing.T) {
 		w := newWorld(t, 2)
-		for vm, device := range []string{"<NIC><NIC_ID>0</NIC_ID><VN_MAD>bridge</VN_MAD></NIC>", "<PCI><VN_MAD>bridge</VN_MAD></PCI>"} {
-			plain := fakeoned.VM{ID: vm, Name: "x", Host: "node1", LCMState: 3}.Document()
-			w.oned.Put(fakeoned.VMs, vm, strings.Replace(plain, "<TEMPLATE>", "<TEMPLATE>"+device, 1))
-		}
+		w.addDevice(0, bridgeNIC)
+		w.addDevice(1, "<PCI><VN_MAD>bridge</VN_MAD></PCI>")
 		w.die("node1", Fenced, "node2")
 		w.pass(time.Minute)
 		require.Empty(t, w.oned.Changes(), "a live migration would stay in MIGRATE")
 		w.oned.Lose(0, 3, 16)
 		w.oned.Lose(1, 3, 16)
+		w.pass(10 * time.Minute)
+		w.mustAgree()
+	},
+	"node reboots, its VM has a NIC": func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.addDevice(0, bridgeNIC)
+		w.die("node1", leaving, "node2")
+		w.pass(time.Minute)
+		require.Empty(t, w.oned.Changes(), "the node may no longer accept SSH")
+		w.fates["node1"] = Alive
 		w.pass(10 * time.Minute)
 		w.mustAgree()
 	},

@@ -73,6 +73,14 @@ func newWorld(t *testing.T, n int) *world {
 	return w
 }
 
+const bridgeNIC = "<NIC><NIC_ID>0</NIC_ID><VN_MAD>bridge</VN_MAD></NIC>"
+
+// addDevice adds an element to the template of a VM that is still on node1.
+func (w *world) addDevice(vm int, device string) {
+	plain := fakeoned.VM{ID: vm, Name: "x", Host: "node1", LCMState: 3}.Document()
+	w.oned.Put(fakeoned.VMs, vm, strings.Replace(plain, "<TEMPLATE>", "<TEMPLATE>"+device, 1))
+}
+
 func (w *world) receiver(url string) *Receiver {
 	client, err := opennebula.NewClient(opennebula.Config{Endpoint: url, Session: fakeoned.Session})
 	require.NoError(w, err)
@@ -90,13 +98,18 @@ func (w *world) Alarm(format string, args ...any) { w.Note("ALARM "+format, args
 // left is a node that was shut down in order.
 const left Fate = "left"
 
+// leaving is a node that is shutting down.
+const leaving Fate = "leaving"
+
 // The world is the cluster manager that nodes ask, and their hypervisors.
 
 func (w *world) Survey(context.Context) (cluster.Survey, error) {
 	s := cluster.Survey{Self: "node1", Quorate: true}
 	for _, name := range nodeNames {
 		fate := w.fates[name]
-		s.Nodes = append(s.Nodes, cluster.Node{Name: name, Online: fate == Alive, Fenced: fate == Fenced, Unclean: fate == Lost, Left: fate == left})
+		s.Nodes = append(s.Nodes, cluster.Node{
+			Name: name, Online: fate == Alive || fate == leaving, Fenced: fate == Fenced, Unclean: fate == Lost, Left: fate == left, Leaving: fate == leaving,
+		})
 	}
 	for name, vm := range w.names {
 		c := cluster.Condition{Defined: true, Running: []string{w.vms[vm]}}

@@ -46,6 +46,9 @@ remote_tmp = /var/tmp/ansible-$USER
 // slowNodeSettings are the timeouts that emulated CPUs need.
 const slowNodeSettings = "CONNECT_TIMEOUT=120\nSTART_TIMEOUT=600\nSHUTDOWN_TIMEOUT=120\nSETTLE_TIMEOUT=120\n"
 
+// failoverTime limits the wait until oned has noticed that a node is off, and has recorded the new host of its VM.
+const failoverTime = 3 * stateTime
+
 // prepareReader creates the files that the reader would download or build. Their guest is a boot sector, because the
 // nodes are already emulated.
 func (s *site) prepareReader() {
@@ -82,7 +85,7 @@ func (s *site) follow(c transcript.Command) string {
 		s.synchronizeClocks()
 	}
 	repeats := strings.HasPrefix(c.Line, "onevm show ") || strings.HasPrefix(c.Line, "oneimage show ")
-	for deadline := time.Now().Add(stateTime); ; time.Sleep(5 * time.Second) {
+	for deadline := time.Now().Add(failoverTime); ; time.Sleep(5 * time.Second) {
 		output, err := s.typeCommand(c)
 		var failed *run.Error
 		if c.ShowsFindings() && errors.As(err, &failed) && failed.Status == 1 {
@@ -166,7 +169,7 @@ func (s *site) runPlaybook(name string, options ...string) string {
 
 // runDrill runs the network drill. When the drill asks, runDrill disconnects the node and presses Enter.
 func (s *site) runDrill(cmd run.Cmd, n *cluster.Node) (string, error) {
-	ctx, cancel := context.WithTimeout(s.Context(), 3*stateTime)
+	ctx, cancel := context.WithTimeout(s.Context(), failoverTime)
 	defer cancel()
 	keyboard, keys, err := os.Pipe()
 	require.NoError(s, err)

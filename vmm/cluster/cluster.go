@@ -101,6 +101,7 @@ type Node struct {
 	Maintenance bool // the cluster leaves alone what runs there
 	Unclean     bool // failed, and not yet known to be off
 	Fenced      bool // proved to be off: it left, and the last fencing of it succeeded
+	Leaving     bool // the cluster manager is shutting down on the node
 	Left        bool // it was shut down in order, and none of its services is there any more; it may be on
 }
 

@@ -87,6 +87,7 @@ func readNodes(root *etree.Element, fencing bool) []cluster.Node {
 			Standby:     yes(e, "standby") || yes(e, "standby_onfail") || yes(e, "maintenance") || yes(e, "shutdown"),
 			Maintenance: yes(e, "maintenance"),
 		}
+		n.Leaving = n.Alive() && yes(e, "shutdown")
 		gone := fencing && !yes(e, "online") && !n.Unclean
 		n.Fenced, n.Left = gone && fenced[n.Name], gone && e.SelectAttrValue("expected_up", "") == "false"
 		nodes = append(nodes, n)

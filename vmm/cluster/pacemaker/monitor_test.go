@@ -126,3 +126,14 @@ func TestReportWithoutResources(t *testing.T) {
 	_, err = parseSurvey(strings.NewReader(incomplete), nil)
 	require.ErrorIs(t, err, cluster.ErrDown)
 }
+
+func TestNodeThatShutsDownIsLeaving(t *testing.T) {
+	text, err := os.ReadFile("testdata/crm_mon-empty.xml")
+	require.NoError(t, err)
+	online := strings.NewReplacer(`online="false"`, `online="true"`, `unclean="true"`, `unclean="false"`).Replace
+	shutDown := strings.NewReplacer(`shutdown="false"`, `shutdown="true"`).Replace
+	isLeaving := func(report string) bool { return parsed(t, report, "one-42").Nodes[0].Leaving }
+	assert.True(t, isLeaving(shutDown(online(string(text)))))
+	assert.False(t, isLeaving(online(string(text))))
+	assert.False(t, isLeaving(shutDown(string(text))), "a node that failed during its shutdown must be fenced")
+}
