@@ -19,7 +19,7 @@ var maskedUnits = []string{
 	"systemd-binfmt.service", "proc-sys-fs-binfmt_misc.automount", "nfs-blkmap.service",
 	// Nobody logs in on a console, and periodic maintenance would compete with the test.
 	"getty.target", "e2scrub_reap.service", "apt-daily.timer", "apt-daily-upgrade.timer", "dpkg-db-backup.timer",
-	"e2scrub_all.timer", "fstrim.timer", "logrotate.timer", "man-db.timer", "systemd-tmpfiles-clean.timer",
+	"e2scrub_all.timer", "fstrim.timer", "logrotate.timer", "xfs_scrub_all.timer", "systemd-tmpfiles-clean.timer",
 }
 
 // settle writes below newRoot what Debian's installer would, and has systemd serve the lab.
