@@ -96,7 +96,7 @@ func (a *adoption) operateAdopted() {
 	a.old.goesOn(a.node)
 	assert.Equal(a, 16<<20, a.old.size(a.node, 0))
 	a.startVM(a.added)
-	assert.Len(a, a.listLVs("lv_tags"), 2)
+	assert.Len(a, a.listLVs("lv_tags"), 3, "two disks and the cached image")
 	a.admin("onevm poweroff --hard %d", a.added.id)
 	a.added.is("POWEROFF")
 	a.Output(a.T, a.node, "lvchange", "-an", a.added.device(0)) // as after a reboot of the node
