@@ -23,7 +23,7 @@ import (
 func onNodes(t *testing.T, p profile.Profile) (labtest.Cluster, *lvm2.Group, *lvm2.Group) {
 	c := labtest.Start(t, p)
 	for _, n := range c.Nodes {
-		_, _ = n.Output(t.Context(), "mount", "-t", "debugfs", "debugfs", "/sys/kernel/debug") // unless it is there
+		c.MountDebugfs(t, n)
 	}
 	one := allowed(lvm2.New(lab.Group, c.Nodes[0], lvm2.Options{}))
 	two := allowed(lvm2.New(lab.Group, c.Nodes[len(c.Nodes)-1], lvm2.Options{}))

@@ -24,7 +24,6 @@ func TestLockRecoverySurvivesKills(t *testing.T) {
 		c.Output(t, one, "lvcreate", "--yes", "-aey", "--size", "4m", "--name", name, cluster.Group)
 	}
 	c.Output(t, one, "lvcreate", "--snapshot", "--size", "4m", "--name", running+"_s0", cluster.Group+"/"+running)
-	c.Output(t, one, "sh", "-c", "mountpoint /sys/kernel/debug || mount -t debugfs none /sys/kernel/debug")
 	killCommand := c.HoldLocks(t, one)
 	c.KillLVMLockd(t, one)
 	killCommand()
