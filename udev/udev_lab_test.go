@@ -7,9 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
-	"one-clvm/internal/run"
 	"one-clvm/test/lab/cluster"
 	"one-clvm/test/lab/labtest"
 	"one-clvm/test/lab/profile"
@@ -41,14 +39,12 @@ func TestRulesOnARealNode(t *testing.T) {
 	hidden := c.Output(t, n, "stat", "-L", "-c", "%U", "/dev/mapper/"+strings.ReplaceAll(cluster.Group, "-", "--")+"-lv--one--42--0-real")
 	assert.Equal(t, "root", strings.TrimSpace(hidden))
 	// A guest may write anything: what would have the node start it is not even seen.
-	for name, want := range map[string]string{"lv-oneimg-7": "", "other": "btrfs"} {
+	for name, want := range map[string]bool{"lv-oneimg-7": false, "other": true} {
 		device := "/dev/" + cluster.Group + "/" + name
-		c.Output(t, n, "dd", "if=/dev/zero", "of="+device, "bs=64k", "count=2", "status=none")
-		_, err := n.Run(t.Context(), run.Cmd{Path: "dd", Args: []string{"of=" + device, "bs=1", "seek=65600", "conv=notrunc", "status=none"}, Stdin: strings.NewReader("_BHRfS_M")})
-		require.NoError(t, err)
+		c.Output(t, n, "mkswap", device)
 		c.Output(t, n, "udevadm", "trigger", "--action=change", device)
 		c.Output(t, n, "udevadm", "settle")
-		assert.Equal(t, want != "", strings.Contains(c.Output(t, n, "udevadm", "info", device), "ID_FS_TYPE="+want+"\n"), name)
+		assert.Equal(t, want, strings.Contains(c.Output(t, n, "udevadm", "info", device), "ID_FS_TYPE=swap\n"), name)
 	}
 	c.Output(t, n, "lvremove", "-y", cluster.Group+"/lv-one-42-0_s1")
 	c.Output(t, n, "lvrename", cluster.Group, "lv-one-42-0", "lv-onedel-00112233aabb")
