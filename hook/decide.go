@@ -169,7 +169,7 @@ func (s situation) liveMigrationObstacle() string {
 	case s.Record.HasNetwork:
 		// one_vmm_exec runs the network driver's clean action on the source. Without an SSH connection, its thread ends
 		// with EPIPE in ssh_stream.rb and never answers oned. The VM would stay in MIGRATE.
-		return fmt.Sprintf("%s is off, and a live migration would hang in the network driver of that host; %s", host, s.untilUnknown())
+		return fmt.Sprintf("%s is off or has left the cluster, so a live migration could hang in the network driver of that host; %s", host, s.untilUnknown())
 	case !s.LocalMigrate:
 		return fmt.Sprintf("%s is off, and oned would call its driver there; %s (or set -l migrate=migrate_local for the driver in oned.conf)", host, s.untilUnknown())
 	}
